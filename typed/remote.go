@@ -22,8 +22,8 @@ import (
 // from the nodes. List the result among the service's methods instead of [Task.By], and pass By to worker.Run.
 //
 // Commands and workflows start the task as they start any other, and its options are those of this declaration. A try
-// goes on while the nodes are restarted or the partition gets another leader. If its worker dies, the try fails after 30
-// seconds, and counts against Retry. While no worker asks for the task, it waits, which uses up no tries.
+// goes on while the nodes are restarted or the partition gets another leader. If its worker dies, the try fails after
+// WorkerTimeout, and counts against Retry. While no worker asks for the task, it waits, which uses up no tries.
 //
 // The service's Arounds do not wrap a remote task. Pass them to worker.Run.
 func (t Task[A, R]) Remote() Method {

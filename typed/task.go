@@ -45,9 +45,9 @@ const maxFailureText = 16 << 10
 // which identifies that task and not a workflow run.
 //
 // A task's options cannot be changed for a single call. They come from the declaration on which you called By when you
-// built the service. If you copy that declaration, change its Timeout, Heartbeat, Retry or AtMostOnce, and start the copy,
-// the change is ignored and the cluster's status shows a warning. To run the same function with other options, declare a
-// second task with another Name.
+// built the service. If you copy that declaration, change its Timeout, Heartbeat, WorkerTimeout, Retry or AtMostOnce, and start
+// the copy, the change is ignored and the cluster's status shows a warning. To run the same function with other options,
+// declare a second task with another Name.
 type Task[A, R any] struct {
 	Service string
 	Name    string // unique among the service's tasks; keep it stable across releases
@@ -85,7 +85,15 @@ type Task[A, R any] struct {
 	// minute. If the task has no Timeout, a try may run for as long as it keeps calling Beat, unless an operator has set
 	// --task-limit.
 	Heartbeat time.Duration
-	Retry     Retry
+	// WorkerTimeout is how long the worker of a [Task.Remote] task may be silent before its try is given up, which counts against
+	// Retry. It is 30 seconds if zero, and cannot be less. A worker that reaches no node cancels the function ten seconds
+	// earlier. So a longer time lets a try outlast a longer outage, and delays the retry if the worker has died.
+	//
+	// Timeout still applies. Under a Limit.AtOnce, a worker that reaches no node cancels the function after about ten seconds,
+	// whatever the WorkerTimeout. A try keeps the value with which it has begun. The option has no effect on a task that runs on
+	// the nodes, or until all nodes have the capability worker-timeout.
+	WorkerTimeout time.Duration
+	Retry         Retry
 	// AtMostOnce keeps the function from being started a second time. Use it for work that must not be repeated, in a system
 	// that takes no idempotency key. The task cannot have a Retry, and no error is retried, not even [RetryAfter].
 	//
@@ -178,6 +186,7 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
 	m.policy.Heartbeat = t.Heartbeat
+	m.policy.WorkerTimeout = t.WorkerTimeout
 	m.policy.AtMostOnce = t.AtMostOnce
 	m.policy.RetriesAtLimit = t.Timeout > 0 || t.Heartbeat > 0 || t.Retry.For > 0
 	m.policy.Limit = taskcall.Limit(t.Limit)
@@ -326,6 +335,7 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 		return err
 	}
 	options := txstate.TaskOptions{Timeout: t.Timeout, Heartbeat: t.Heartbeat, Retry: txstate.TaskRetry(t.Retry), AtMostOnce: t.AtMostOnce}
+	options.WorkerTimeout = t.WorkerTimeout
 	if options != (txstate.TaskOptions{}) {
 		txstate.Of(tx).Host.WarnOfCopy(body, options)
 	}

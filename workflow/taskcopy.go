@@ -12,6 +12,7 @@ import (
 func warnOfCopy[A, R any](w *Run, task typed.Task[A, R]) {
 	declared, _ := w.service.code.Methods.TaskPolicy(wire.AppendString(nil, task.Name)) // Each has checked that it is there
 	options := txstate.TaskOptions{Timeout: task.Timeout, Heartbeat: task.Heartbeat, Retry: txstate.TaskRetry(task.Retry), AtMostOnce: task.AtMostOnce}
+	options.WorkerTimeout = task.WorkerTimeout
 	if text := declared.WarningOfCopy(options); text != "" {
 		w.replay.Tx.Warn(ringcore.Warning{Kind: taskcall.CopyWarning, Subject: declared.Name, Text: text})
 	}

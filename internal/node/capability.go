@@ -103,6 +103,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
 		{Name: permits.Capability, Newest: 1},
 		{Name: work.Capability, Newest: 1},
+		{Name: work.TimeoutCapability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},
 		{Name: membercaps.LogReplacement, Newest: 1},

@@ -19,6 +19,7 @@ var costs = map[string]string{
 	"metadata=9":           "unknown-fields cannot be set",
 	"service-watermarks=1": "no service's tombstones are collected while one service is lacking",
 	"task-workers=1":       "workers are refused, so remote tasks wait, and a task with a Queue cannot be started",
+	"worker-timeout=1":     "a silent worker's try is given up after 30 s despite a WorkerTimeout, and its late success is dropped",
 	"workflow-timeout=1":   "a workflow with a Timeout cannot start runs",
 }
 

@@ -85,4 +85,6 @@ var Features = []Feature{
 	{9, "workflow-events", 1, Harmless, "expect SendOrStart to fail, its unread signals to start no further run, " +
 		"and a delayed signal to reach whichever run it finds"},
 	{9, "workflow-timeout", 1, Stored, "let the runs with a Timeout end, and free those that have failed after their timeout"},
+
+	{10, "worker-timeout", 1, Stored, "let the tries that have begun with a WorkerTimeout finish"},
 }

@@ -42,6 +42,7 @@ type order struct {
 var (
 	start    = typed.Command[order, none]{Service: service, Name: "start"}
 	cancel   = typed.Command[none, none]{Service: service, Name: "cancel"}
+	purge    = typed.Command[none, none]{Service: service, Name: "purge"}
 	note     = typed.Command[string, int]{Service: service, Name: "note", Internal: true}
 	then     = typed.Command[string, none]{Service: service, Name: "then", Internal: true}
 	failed   = typed.Command[typed.Failure, none]{Service: service, Name: "failed", Internal: true}
@@ -70,6 +71,10 @@ func jobs(task job, listed typed.Method) ringcore.Service {
 		}),
 		cancel.By(func(tx *ringcore.Tx, _ none) (none, error) {
 			tx.Cancel("job")
+			return none{}, nil
+		}),
+		purge.By(func(tx *ringcore.Tx, _ none) (none, error) {
+			tx.Purge()
 			return none{}, nil
 		}),
 		note.By(typed.Update(func(_ *ringcore.Tx, lines *[]string, text string) (int, error) {

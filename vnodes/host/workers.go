@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
@@ -30,8 +31,13 @@ func (m *Manager) NotRemote(service string, tasks []string) (others []string) {
 func (m *Manager) AdoptTry(claim exchange.Claim) { m.deferred.AdoptTry(claim) }
 
 // CheckClaim asks the leader whether the try of a worker still counts.
-func (m *Manager) CheckClaim(ctx context.Context, claim exchange.Claim) (stands bool, err error) {
+func (m *Manager) CheckClaim(ctx context.Context, claim exchange.Claim) (exchange.Standing, error) {
 	return m.deferred.CheckClaim(ctx, claim)
+}
+
+// StoreLateSuccess has the leader take the result of a worker's try that was given up, unless it is too late for that.
+func (m *Manager) StoreLateSuccess(ctx context.Context, claim exchange.Claim, result taskcall.Value) error {
+	return m.deferred.StoreLateSuccess(ctx, claim, result)
 }
 
 // RunForWorker has the leader run a command of a worker's try, once for its number.
@@ -52,3 +58,6 @@ func (c *DeferredCall) Queue() string {
 
 // OnWorker reports whether a worker has been given a try of the task, whose outcome is not stored yet.
 func (c *DeferredCall) OnWorker() bool { return c.call.Claim.OnWorker() }
+
+// HasWorkerTimeout reports whether that try has begun with a WorkerTimeout.
+func (c *DeferredCall) HasWorkerTimeout() bool { return c.call.WorkerTimeout > 0 }

@@ -45,6 +45,9 @@ func (c *Cluster) countCalls(ctx context.Context, service string, counts map[str
 			if call.Queue() != "" || call.OnWorker() {
 				counts[work.Capability]++
 			}
+			if call.HasWorkerTimeout() {
+				counts[work.TimeoutCapability]++
+			}
 			switch h, _ := header.Parse(call.Body, header.Task|header.Question); {
 			case h.Has(header.Task):
 				counts[taskcall.Capability]++

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -32,10 +33,22 @@ type Host interface {
 	// AdoptTry has the partition's leader start a stand-in for a claim, if that is this node. It does not block.
 	AdoptTry(Claim)
 	// CheckClaim asks the partition's leader whether a claim still stands.
-	CheckClaim(context.Context, Claim) (stands bool, err error)
+	CheckClaim(context.Context, Claim) (Standing, error)
+	// StoreLateSuccess has the leader take the result of a try that is GivenUp. It succeeds too if it has become too late.
+	StoreLateSuccess(context.Context, Claim, taskcall.Value) error
 	// RunForWorker has the leader run a numbered command, if the claim still stands.
 	RunForWorker(ctx context.Context, claim Claim, number uint64, command []byte) (work.Receipt, error)
 }
+
+// Standing is what the record of a task says about a worker's try.
+type Standing uint8
+
+// The standings.
+const (
+	Over    Standing = iota // nothing that the worker reports counts
+	Claimed                 // it is the task's valid try
+	GivenUp                 // it has been counted as a failure, but its success would still count
+)
 
 // Config says how an Exchange reaches its cluster. With the zero value, no worker ever comes.
 type Config struct {

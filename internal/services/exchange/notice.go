@@ -17,7 +17,7 @@ const (
 	// lostTime is how long a lost poll is remembered. No take for it is under way for that long.
 	lostTime = time.Minute
 	// maxLost bounds the lost polls that a node remembers, and those that it has yet to tell a member of. The tries of a
-	// further one fail after work.LossTime.
+	// further one fail like those of a dead worker.
 	maxLost = 4096
 )
 

@@ -58,22 +58,28 @@ func (x *Exchange) Report(ctx context.Context, service string, sent *work.Report
 			return ruling, nil
 		}
 	}
-	return x.ruleWithoutStandIn(ctx, h.Claim)
+	return x.ruleWithoutStandIn(ctx, r)
 }
 
-// ruleWithoutStandIn answers a report that no stand-in has answered. The try is either over, or has yet to be adopted.
-func (x *Exchange) ruleWithoutStandIn(ctx context.Context, claim Claim) (work.Ruling, error) {
+// ruleWithoutStandIn answers a report that no stand-in has answered. The try is over, was given up, or has yet to be adopted.
+func (x *Exchange) ruleWithoutStandIn(ctx context.Context, r *report) (work.Ruling, error) {
 	if !x.cfg.Enabled() { // an older leader would mistake the check for a request to claim the task
 		return work.Ruling{}, work.ErrNoCapability
 	}
 	checking, cancel := context.WithTimeout(ctx, x.cfg.Stretch(checkTime))
 	defer cancel()
-	stands, err := x.cfg.Host().CheckClaim(checking, claim)
+	claim := r.Handle.Claim
+	standing, err := x.cfg.Host().CheckClaim(checking, claim)
+	if err == nil && standing == GivenUp && r.Final && r.Failure == nil {
+		err = x.cfg.Host().StoreLateSuccess(checking, claim, r.Result)
+	}
 	switch {
 	case errors.Is(err, ErrNoHandle):
 		return work.Ruling{}, err
 	case err != nil:
-	case !stands:
+	case standing == GivenUp && !r.Final: // after the verdict done, the worker would keep a success to itself
+		return work.Ruling{Verdict: work.Cancel}, nil
+	case standing != Claimed:
 		return work.Ruling{Verdict: work.Done}, nil
 	default: // the leader may not adopt the try by itself: it may be paused, or have a long backlog to read
 		x.askAll(ctx, append(x.cfg.Others(), x.cfg.Self), &Request{Adopt: &claim}, 0)
@@ -117,7 +123,7 @@ func (x *Exchange) serveReport(ctx context.Context, r *report) work.Ruling {
 	}
 	x.startTicking()
 	if !r.Final {
-		return s.hear(r, min(s.Vouch(), work.Lease))
+		return s.hear(r, s.Vouch())
 	}
 	s.hear(r, 0)
 	timer := time.NewTimer(storeTime)
@@ -133,8 +139,8 @@ func (x *Exchange) serveReport(ctx context.Context, r *report) work.Ruling {
 	return work.Ruling{}
 }
 
-// hear takes a report, and rules on a try that still runs. lease is what may be granted.
-func (s *StandIn) hear(r *report, lease time.Duration) work.Ruling {
+// hear takes a report, and rules on a try that still runs. vouched is the result of Vouch.
+func (s *StandIn) hear(r *report, vouched time.Duration) work.Ruling {
 	age := max(s.x.cfg.Now().Sub(r.Handle.Began), 0)
 	s.x.mu.Lock()
 	defer s.x.mu.Unlock()
@@ -156,6 +162,7 @@ func (s *StandIn) hear(r *report, lease time.Duration) work.Ruling {
 		s.stop(&taskcall.SilenceError{Heartbeat: s.Heartbeat, Note: s.pulse.Progress().Note})
 	}
 	s.checkAge()
+	lease := min(vouched, s.longestLease())
 	switch {
 	case s.ending.How == Left:
 		return work.Ruling{}

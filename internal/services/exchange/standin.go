@@ -15,7 +15,7 @@ import (
 
 const (
 	// TrustTime is how long a stand-in may answer for its try after its replica was last seen to lead. A successor adopts
-	// the try later than that, and then waits work.LossTime. By then the last lease from this node has ended.
+	// the try later than that, and then waits the try's timeout. By then the last lease from this node has ended.
 	TrustTime = 5 * time.Second
 	// timeoutMargin lets a worker that enforces a Timeout itself be the first to notice it.
 	timeoutMargin = time.Second
@@ -41,7 +41,8 @@ type Offer struct {
 
 	Timeout, Heartbeat, TaskLimit time.Duration // none unless positive
 
-	// Vouch returns for how long the worker may go on from now; not positive if this node cannot tell. Any goroutine may call it.
+	// Vouch returns for how long the worker may go on from now, as far as the lead and the permit go; not positive if this node
+	// cannot tell. Any goroutine may call it.
 	Vouch func() time.Duration
 }
 
@@ -65,8 +66,9 @@ type StandIn struct {
 	place       *list.Element // in its line
 	take        *openTake     // nil if it is adopted
 	handle      string
-	worker      string    // empty until an adopted one has had a report
-	began       time.Time // zero until then, too
+	worker      string        // empty until an adopted one has had a report
+	began       time.Time     // zero until then, too
+	timeout     time.Duration // for how long the worker may be silent
 	hasReported bool
 	heard       time.Time // of the worker
 	beaten      time.Time // when the last report with a beat came
@@ -104,7 +106,7 @@ type How uint8
 // The kinds.
 const (
 	Returned    How = iota + 1
-	Lost            // the worker has been silent for work.LossTime
+	Lost            // the worker has been silent for the try's timeout
 	Undelivered     // the try has certainly not reached a worker
 	Stuck           // the function has not returned though it was cancelled; the stand-in goes on
 	Left            // the node has stopped waiting; the try goes on
@@ -167,41 +169,57 @@ func (s *StandIn) assign(t *openTake, began time.Time) {
 }
 
 // HandOver sends a claimed try to the worker, with its handle and its lease. It returns false if that is too late.
-func (s *StandIn) HandOver(try *work.Try, args taskcall.Value) bool {
-	lease := min(s.Vouch(), work.Lease)
+// timeout is for how long the worker may be silent.
+func (s *StandIn) HandOver(try *work.Try, args taskcall.Value, timeout time.Duration) bool {
+	vouched := s.Vouch()
 	s.x.mu.Lock()
 	defer s.x.mu.Unlock()
-	if s.state != claiming || s.take.closed || lease <= 0 {
+	if s.state != claiming || s.take.closed || vouched <= 0 {
 		s.end(Ending{How: Undelivered})
 		return false
 	}
+	s.begin(timeout)
+	s.began = s.heard
+	lease := min(vouched, s.longestLease())
 	try.Handle = s.handle
 	try.LeaseMS = (lease + time.Since(s.take.arrived)).Milliseconds()
 	s.take.tries = append(s.take.tries, handed{Try: *try, Value: args})
 	s.take.settle()
-	s.begin()
-	s.began = s.heard
 	s.lentUntil = s.heard.Add(lease)
 	return true
 }
 
 // Adopt makes s the stand-in of a try that an earlier one has handed over.
-func (s *StandIn) Adopt(token uint64) {
+func (s *StandIn) Adopt(token uint64, timeout time.Duration) {
 	s.x.mu.Lock()
 	defer s.x.mu.Unlock()
 	s.token.Store(token)
 	s.x.running[token] = s // replaces any stand-in from an earlier term of this node
-	s.begin()
+	s.begin(timeout)
 }
 
 // begin needs mu.
-func (s *StandIn) begin() {
+func (s *StandIn) begin(timeout time.Duration) {
 	now := time.Now()
+	s.timeout = timeout
 	s.state = running
 	s.heard = now
 	s.beaten = now
 	s.started.Store(&now)
 	s.pulse.Begin()
+}
+
+// longestLease also ends soon after the try's time limits. The next try may begin then, though a worker that is cut off has not
+// heard that it must stop. mu is held.
+func (s *StandIn) longestLease() time.Duration {
+	lease := s.timeout - work.LeaseMargin
+	for _, limit := range [...]time.Duration{s.Timeout, s.TaskLimit} {
+		if limit > 0 && !s.Lacking {
+			left := max(limit-time.Since(s.began), 0)
+			lease = min(lease-work.Lease, left) + work.Lease
+		}
+	}
+	return lease
 }
 
 // end does nothing if s has ended. mu is held.
@@ -247,7 +265,7 @@ func (s *StandIn) Check() {
 		return
 	}
 	s.checkAge()
-	if time.Since(s.heard) >= work.LossTime {
+	if time.Since(s.heard) >= s.timeout {
 		s.end(Ending{How: Lost})
 	}
 	if s.stopped != nil {
@@ -298,8 +316,8 @@ func (s *StandIn) Await(ctx context.Context, leave <-chan struct{}, patience tim
 	}
 }
 
-// Close removes the stand-in. stored tells a worker that waits whether its outcome is committed. Close returns until when
-// a worker may still rely on an answer from here.
+// Close removes the stand-in. stored tells a worker that waits whether the outcome that it has reported is committed. Close
+// returns until when a worker may still rely on an answer from here.
 func (s *StandIn) Close(stored bool) (lentUntil time.Time) {
 	x := s.x
 	x.mu.Lock()

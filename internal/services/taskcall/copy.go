@@ -20,6 +20,9 @@ func (p *Policy) WarningOfCopy(started txstate.TaskOptions) string {
 	if started.Heartbeat != 0 && started.Heartbeat != p.Heartbeat {
 		ignored = append(ignored, "Heartbeat")
 	}
+	if started.WorkerTimeout != 0 && started.WorkerTimeout != p.WorkerTimeout {
+		ignored = append(ignored, "WorkerTimeout")
+	}
 	if retry := Retry(started.Retry); retry != (Retry{}) && retry != p.Retry {
 		ignored = append(ignored, "Retry")
 	}

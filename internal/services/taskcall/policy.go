@@ -30,6 +30,9 @@ const (
 // Forever is typed.Forever: 146 years, which can be added to any age without an overflow.
 const Forever time.Duration = 1 << 62
 
+// MinWorkerTimeout is also the default.
+const MinWorkerTimeout = 30 * time.Second
+
 // Policy is how the tasks of one declaration run. It is not stored, so a new one also holds for those that wait. The
 // zero value is the default.
 type Policy struct {
@@ -44,6 +47,8 @@ type Policy struct {
 	AtMostOnce bool
 	// Heartbeat is for how long a try may be silent; any time if zero.
 	Heartbeat time.Duration
+	// WorkerTimeout is for how long a worker may be silent; MinWorkerTimeout if zero.
+	WorkerTimeout time.Duration
 	// RetriesAtLimit says that the node's task limit costs one try. Otherwise it ends the task.
 	RetriesAtLimit bool
 	// Patience is how long a batch's try waits for its Limit, before it fails with ErrNoPermit; any time if zero.
@@ -73,6 +78,9 @@ func (p *Policy) Check() error {
 	switch {
 	case p.Timeout < 0 || p.Heartbeat < 0 || p.Retry.For < 0 || p.Retry.MaxPause < 0:
 		return fmt.Errorf("the task %q has a negative Timeout, Heartbeat, Retry.For or Retry.MaxPause: leave it zero for the default", p.Name)
+	case p.WorkerTimeout != 0 && p.WorkerTimeout < MinWorkerTimeout:
+		return fmt.Errorf("the task %q has a WorkerTimeout of %v, within which a change of leader could cancel its tries: "+
+			"choose at least %v, or leave it zero for that default", p.Name, p.WorkerTimeout, MinWorkerTimeout)
 	case p.Retry.Tries < 0 || p.Retry.Tries > maxTries:
 		return fmt.Errorf("the task %q has Retry.Tries %d: choose 1 to %d, or set only Retry.For", p.Name, p.Retry.Tries, maxTries)
 	case p.Retry.For == Forever && p.Retry.Tries > 0:

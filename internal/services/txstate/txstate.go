@@ -50,6 +50,7 @@ var ErrPermanent = errors.New("permanent failure")
 // has no effect: a stored task has only its name, and runs with the policy of the declaration that the service lists.
 type TaskOptions struct {
 	Timeout, Heartbeat time.Duration
+	WorkerTimeout      time.Duration
 	Retry              TaskRetry
 	AtMostOnce         bool
 }

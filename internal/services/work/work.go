@@ -14,10 +14,14 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Capability says that all members hand tries to workers, read the queue of a task, and know the role worker.
 const Capability = "task-workers"
+
+// TimeoutCapability says that all members obey the WorkerTimeout in a claim, and take the success of a try that was given up.
+const TimeoutCapability = "worker-timeout"
 
 // ErrNoCapability refuses what needs Capability.
 var ErrNoCapability error = wire.Errorf(wire.NotSupported, "workers and their queues need the capability %s: "+
@@ -34,11 +38,13 @@ const (
 	TakeTime = 6 * time.Second
 	// ReportEvery is the longest time between two reports on a try.
 	ReportEvery = 2 * time.Second
-	// Lease is the longest that a worker may run a function after it has sent a report that was answered.
-	Lease = 20 * time.Second
-	// LossTime is how long a node waits for a report before the try fails. It exceeds Lease to allow for a former
-	// leader that has not noticed its successor yet, and for the function to return.
-	LossTime = 30 * time.Second
+	// LossTime is how long a node waits for a report before the try fails, unless the task has a WorkerTimeout.
+	LossTime = taskcall.MinWorkerTimeout
+	// LeaseMargin is how much shorter a lease is: the time for which a worker may run a function after it has sent a report that
+	// was answered. It allows for a former leader that has not noticed its successor yet, and for the function to return.
+	LeaseMargin = 10 * time.Second
+	// Lease is the longest lease without a WorkerTimeout.
+	Lease = LossTime - LeaseMargin
 )
 
 // Poll asks for tries.

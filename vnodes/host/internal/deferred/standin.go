@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/work"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
@@ -33,6 +34,9 @@ type standIn struct {
 	remote   taskcall.Remote // nil if this release lacks the task
 	prepared taskcall.Prepared
 	loan     atomic.Pointer[permits.Permit] // taskTry.permit, for other goroutines
+
+	timeout time.Duration // for how long the worker may be silent
+	lost    bool          // the try has ended without the worker's last report
 }
 
 func newStandIn(t *taskTry) *standIn {
@@ -66,7 +70,7 @@ func (s *standIn) vouch(t *taskTry) time.Duration {
 	if permit := s.loan.Load(); permit != nil {
 		return permit.Loan()
 	}
-	return work.Lease
+	return taskcall.Forever
 }
 
 func (s *standIn) token(*taskTry) uint64 { return s.link.Token() }
@@ -133,6 +137,7 @@ func (s *standIn) follow(t *taskTry) (_ ending, ok bool) {
 		s.dismiss(t)
 		return ending{how: notStarted}, true
 	}
+	s.lost = e.How != exchange.Returned
 	return s.endingOf(t, &e), true
 }
 
@@ -142,7 +147,9 @@ var errUndelivered = errors.New("the try has not reached its worker, and is made
 
 // handOver claims the task for the stand-in's poll, and gives the try to that worker. If it has not, the ending says why.
 func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
-	claimed, ok := t.claim(s.link.Token())
+	stored := t.workerTimeout()
+	s.timeout = cmp.Or(stored, work.LossTime)
+	claimed, ok := t.claim(s.link.Token(), stored)
 	if ok && t.permit != nil {
 		ok = t.permit.Lease().Err() == nil && t.permit.Await(t.ctx)
 	}
@@ -158,7 +165,7 @@ func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
 		return ending{how: notStarted}, false
 	}
 	t.Try = t.r.v.BeginTry(&t.call)
-	if !s.link.HandOver(s.describeFor(t, &claimed), s.prepared.Args) {
+	if !s.link.HandOver(s.describeFor(t, &claimed), s.prepared.Args, s.timeout) {
 		t.End(errUndelivered)
 		return ending{how: notStarted}, false
 	}
@@ -166,6 +173,22 @@ func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
 		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
 	}
 	return ending{}, true
+}
+
+// workerTimeout returns the WorkerTimeout for the claim of a new try; 0 for the default.
+func (t *taskTry) workerTimeout() time.Duration {
+	if t.policy.WorkerTimeout <= work.LossTime {
+		return 0
+	}
+	if t.r.Config.Capability(work.TimeoutCapability) > 0 {
+		return min(t.policy.WorkerTimeout, taskcall.Forever)
+	}
+	t.r.Warnings.Raise(t.r.v.Service.Name, nil, vnodes.Warning{
+		Kind: "worker_timeout_ignored", Subject: t.policy.Name, Lasts: time.Minute,
+		Text: "tries of the task " + t.policy.Name + " begin without its WorkerTimeout, and are given up after 30 s of silence, because a " +
+			"member lacks the capability " + work.TimeoutCapability + ": upgrade all members, or restart them without --hold",
+	})
+	return 0
 }
 
 // describeFor returns the try as the worker gets it, from the record with its claim.
@@ -205,7 +228,8 @@ func (s *standIn) adopt(t *taskTry) {
 	}
 	s.loan.Store(t.permit)
 	t.Try = t.r.v.BeginTry(&t.call)
-	s.link.Adopt(t.call.Claim.Token)
+	s.timeout = max(t.call.WorkerTimeout, work.LossTime)
+	s.link.Adopt(t.call.Claim.Token, s.timeout)
 	if t.call.Envelope().Canceled {
 		s.link.Stop(context.Canceled)
 	}
@@ -221,7 +245,7 @@ func (s *standIn) awaitWorker(t *taskTry) exchange.Ending {
 	if !s.outwaits(t, &e) {
 		return e
 	}
-	e = s.link.Await(t.r.Tries.Ctx, t.detached, stragglerPatience)
+	e = s.link.Await(t.r.Tries.Ctx, t.detached, max(stragglerPatience, s.timeout))
 	if e.How == exchange.Stuck {
 		t.warnOfStraggler()
 	}
@@ -236,6 +260,7 @@ func (s *standIn) store(t *taskTry, h how, o *tasks.Outcome) {
 		t.awaitStored(o)
 		return
 	}
+	o.Lost = s.lost
 	stored := false
 	if t.isLeaving() { // the outcome may only be an effect of leaving
 		t.releasePlace()
@@ -248,7 +273,7 @@ func (s *standIn) store(t *taskTry, h how, o *tasks.Outcome) {
 		case <-t.r.Tries.Ctx.Done():
 		}
 	}
-	s.link.Close(stored)
+	s.link.Close(stored && !s.lost)
 }
 
 // dismiss ends a stand-in whose try no worker has got.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
@@ -45,6 +46,6 @@ func (t *taskTry) askWitness(e *ending, worker string) {
 		e.err = errors.New(calls.InterruptedText)
 		e.interrupted = true
 	case contain.WorkerLost:
-		e.err = t.policy.CutShort(errWorkerLost(worker))
+		e.err = t.policy.CutShort(errWorkerLost(worker, max(t.policy.WorkerTimeout, work.LossTime)))
 	}
 }

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
-	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
@@ -53,7 +53,7 @@ func (s *standIn) failureOf(t *taskTry, e *exchange.Ending) error {
 	var err error
 	switch e.How {
 	case exchange.Lost:
-		return t.policy.CutShort(errWorkerLost(e.Worker))
+		return t.policy.CutShort(errWorkerLost(e.Worker, s.timeout))
 	case exchange.Stuck:
 		err = fmt.Errorf("its function has not returned on the worker %q, and may still be running", e.Worker)
 	default:
@@ -74,12 +74,12 @@ func (s *standIn) failureOf(t *taskTry, e *exchange.Ending) error {
 	return t.policy.CutShort(err)
 }
 
-func errWorkerLost(name string) error {
+func errWorkerLost(name string, timeout time.Duration) error {
 	who := "the try's worker"
 	if name != "" {
 		who = fmt.Sprintf("the worker %q", name)
 	}
-	return fmt.Errorf("%s has not reported for %v: it has died, or cannot reach the nodes", who, work.LossTime)
+	return fmt.Errorf("%s has not reported for %v: it has died, or cannot reach the nodes", who, timeout)
 }
 
 // overLimit is the failure of a try that was stopped at the node's task limit.
@@ -94,13 +94,19 @@ func (t *taskTry) overLimit(err error) error {
 // finish has the service turn the worker's result into the command that takes it.
 func (s *standIn) finish(t *taskTry, result taskcall.Value, failure error) contain.Result {
 	if s.remote == nil {
-		return contain.Result{Err: wire.Errorf(wire.NotSupported, "this node's release lacks the task")}
+		return contain.Result{Err: errLacksTask}
 	}
 	return t.contain(t.r.Tries.Ctx, func(vnodes.Tasker) ([]byte, error) {
-		then, err := s.remote.Finish(t.withWarnings(t.r.Tries.Ctx), t.call.Body, result, failure)
-		if err == nil && len(then) > calls.MaxBody {
-			return nil, errLargeResult(then)
-		}
-		return then, err
+		return finishRemote(t.withWarnings(t.r.Tries.Ctx), s.remote, t.call.Body, result, failure)
 	})
+}
+
+var errLacksTask = wire.Errorf(wire.NotSupported, "this node's release lacks the task")
+
+func finishRemote(ctx context.Context, remote taskcall.Remote, task []byte, result taskcall.Value, failure error) ([]byte, error) {
+	then, err := remote.Finish(ctx, task, result, failure)
+	if err == nil && len(then) > calls.MaxBody {
+		return nil, errLargeResult(then)
+	}
+	return then, err
 }

@@ -109,9 +109,15 @@ func (d *Part) AdoptTry(claim exchange.Claim) {
 }
 
 // CheckClaim implements exchange.Host.
-func (d *Part) CheckClaim(ctx context.Context, claim exchange.Claim) (stands bool, err error) {
-	receipt, err := d.relayForWorker(ctx, claim, nil)
-	return len(receipt.Fenced) == 0, err
+func (d *Part) CheckClaim(ctx context.Context, claim exchange.Claim) (exchange.Standing, error) {
+	receipt, err := d.relayForWorker(ctx, claim, tasks.Relay{})
+	switch {
+	case receipt.Lost:
+		return exchange.GivenUp, err
+	case len(receipt.Fenced) > 0:
+		return exchange.Over, err
+	}
+	return exchange.Claimed, err
 }
 
 // RunForWorker implements exchange.Host.
@@ -119,7 +125,7 @@ func (d *Part) RunForWorker(ctx context.Context, claim exchange.Claim, number ui
 	if len(command) > calls.MaxBody {
 		return work.Receipt{}, errLargeCommand(command)
 	}
-	receipt, err := d.relayForWorker(ctx, claim, &tasks.Numbered{Number: number, Command: command})
+	receipt, err := d.relayForWorker(ctx, claim, tasks.Relay{Numbered: &tasks.Numbered{Number: number, Command: command}})
 	switch {
 	case err != nil:
 		return work.Receipt{}, err
@@ -134,14 +140,15 @@ func (d *Part) RunForWorker(ctx context.Context, claim exchange.Claim, number ui
 	return work.Receipt{ReplyBase64: append([]byte{}, receipt.Reply...)}, nil
 }
 
-// relayForWorker sends a relay to the leader of a claim's partition. Without a command it only checks the claim.
-func (d *Part) relayForWorker(ctx context.Context, claim exchange.Claim, command *tasks.Numbered) (receipt tasks.Receipt, _ error) {
+// relayForWorker sends a relay to the leader of a claim's partition. An empty one only checks the claim.
+func (d *Part) relayForWorker(ctx context.Context, claim exchange.Claim, request tasks.Relay) (receipt tasks.Receipt, _ error) {
 	svc, task, err := d.locate(claim)
 	if err != nil {
 		return receipt, err
 	}
 	current := d.env.Config.Rings.Ring()
-	request := tasks.Relay{Partitions: current.Q(), Tries: []tasks.Try{{Key: claim.Record, Token: claim.Token}}, Numbered: command}
+	request.Partitions = current.Q()
+	request.Tries = []tasks.Try{{Key: claim.Record, Token: claim.Token}}
 	call := operator.Probe(current, current.Locate(task.Bucket, task.Key))
 	if call.Body, err = request.Encode(); err != nil {
 		return receipt, err

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -57,6 +58,9 @@ type Call struct {
 	Claim Claim       // of a task
 	Last  LastCommand // of a claimed task
 	OfTry bool        // it is a command that a running task makes, and has no record
+
+	WorkerTimeout time.Duration // with which the worker's try in Claim has begun; 0 for the default
+	LostTry       uint64        // the token of a worker's try that was given up, until the next claim: its success still counts
 
 	TaskTries *txstate.FailedTries // of a result whose task had failed before; not stored
 }

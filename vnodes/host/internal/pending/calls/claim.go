@@ -2,6 +2,7 @@ package calls
 
 import (
 	"math"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
@@ -40,6 +41,11 @@ func (store Store) Admits(key []byte, token uint64) bool {
 // Claim makes the try with that token the only one that counts for the task under key, which must exist. An earlier
 // claim counts as interrupted. The record keeps its key, by which a node knows a task that has ended its process.
 func (store Store) Claim(key []byte, token uint64) (Call, error) {
+	return store.ClaimWithin(key, token, 0)
+}
+
+// ClaimWithin is Claim for a try with a WorkerTimeout. Later leaders must obey that, whatever their release declares.
+func (store Store) ClaimWithin(key []byte, token uint64, workerTimeout time.Duration) (Call, error) {
 	before, _ := store.Tx.Get(key)
 	c, err := Parse(key, before)
 	if err != nil || c.Claim.Token == token {
@@ -50,6 +56,9 @@ func (store Store) Claim(key []byte, token uint64) (Call, error) {
 	}
 	c.Claim.Token = token
 	c.Last = LastCommand{}
+	c.WorkerTimeout = workerTimeout
+	store.forgetLostTry(&c)
+	c.LostTry = 0
 	return c, store.rewrite(key, before, &c)
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/services/calltrace"
 )
@@ -23,10 +24,12 @@ import (
 //	claim         "\xfe" | token, 16 digits | interrupted, 2 digits
 //	first due     "\xfe#due " | time | ";"
 //	last command  "\xfe#" | token, number and code, each before a space | reply in base64 | ";"
+//	worker        "\xfe#worker " | lost try, a space, WorkerTimeout in milliseconds | ";"
 //	tracestate    "\xfe#state " | tracestate in base64 | ";"
 //
 // A chain looks like an invalid trace, and a tracestate like an invalid last command, because older releases skip those.
 // A first due time also looks like an invalid last command. No call has both, since only tasks have a last command.
+// So does a worker's note, unless it follows a last command. It then has a WorkerTimeout, which prevents a rollback.
 // A last command repeats the token, because release 5 keeps it as text even when another try claims the task.
 //
 // [Call.AppendNotes] is the only writer of this form, and [Call.CutNotes] its only reader. Each note needs a disguise
@@ -41,10 +44,11 @@ const (
 	firstDueNote
 	lastCommandNote
 	TraceStateNote
+	workerNote
 
 	// DeliveryNotes are those that a delivery may have. A sender's bytes could be mistaken for a last command.
 	DeliveryNotes = TraceNote | ChainNote | TraceStateNote
-	recordNotes   = DeliveryNotes | claimNote | firstDueNote | lastCommandNote
+	recordNotes   = DeliveryNotes | claimNote | firstDueNote | lastCommandNote | workerNote
 )
 
 const (
@@ -55,6 +59,7 @@ const (
 	claimSize         = 1 + 16 + 2
 	firstDueMarker    = "\xfe#due "
 	lastCommandMarker = "\xfe#"
+	workerMarker      = "\xfe#worker "
 	traceStateMarker  = "\xfe#state "
 )
 
@@ -77,6 +82,9 @@ func (c *Call) AppendNotes(b []byte, set Notes) []byte {
 	if set.has(lastCommandNote) {
 		b = appendLastCommand(b, c.Last, c.Claim.Token)
 	}
+	if set.has(workerNote) {
+		b = appendWorker(b, c.LostTry, c.WorkerTimeout)
+	}
 	if set.has(TraceStateNote) {
 		b = appendTraceState(b, c.Trace)
 	}
@@ -97,8 +105,12 @@ func (c *Call) CutNotes(b []byte, set Notes) (rest []byte) {
 	if set.has(firstDueNote) {
 		c.FirstDue, b = cutFirstDue(b)
 	}
-	if set.has(lastCommandNote) && !beginsWithTraceState(b) {
+	hasWorker := set.has(workerNote) && beginsWithWorker(b)
+	if set.has(lastCommandNote) && !hasWorker && !beginsWithTraceState(b) {
 		c.Last, b = cutLastCommand(b, c.Claim.Token)
+	}
+	if set.has(workerNote) && beginsWithWorker(b) {
+		c.LostTry, c.WorkerTimeout, b = cutWorker(b)
 	}
 	if set.has(TraceStateNote) {
 		b = cutTraceState(b, c.Trace)
@@ -204,6 +216,28 @@ func cutLastCommand(b []byte, token uint64) (_ LastCommand, rest []byte) {
 	}
 	l.Reply = string(reply)
 	return l, rest
+}
+
+func appendWorker(b []byte, lostTry uint64, timeout time.Duration) []byte {
+	if lostTry == 0 && timeout == 0 {
+		return b
+	}
+	return fmt.Appendf(b, "%s%x %x;", workerMarker, lostTry, timeout.Milliseconds())
+}
+
+func beginsWithWorker(b []byte) bool {
+	return len(b) > len(workerMarker) && string(b[:len(workerMarker)]) == workerMarker
+}
+
+func cutWorker(b []byte) (lostTry uint64, timeout time.Duration, rest []byte) {
+	text, rest, _ := bytes.Cut(b[len(workerMarker):], []byte(";"))
+	token, millis, _ := bytes.Cut(text, []byte(" "))
+	lostTry, badToken := strconv.ParseUint(string(token), 16, 64)
+	ms, badTime := strconv.ParseInt(string(millis), 16, 64)
+	if badToken != nil || badTime != nil {
+		return 0, 0, rest
+	}
+	return lostTry, time.Duration(ms) * time.Millisecond, rest
 }
 
 func appendTraceState(b []byte, trace *calltrace.Link) []byte {

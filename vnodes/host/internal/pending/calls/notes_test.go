@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
@@ -17,6 +18,8 @@ const (
 	goldenChain  = "\xffchain fedcba983f                                         "
 	goldenClaim  = "\xfe00000000000000ab02"
 	goldenLast   = "\xfe#ab 12c 21 YTsgYg==;"
+	goldenLost   = "\xfe#worker 80000000000000ab 0;"
+	goldenWait   = "\xfe#worker 0 493e0;"
 	goldenState  = "\xfe#state YT0xOzI=;"
 )
 
@@ -37,6 +40,8 @@ func TestNotesKeepTheirReleasedBytes(t *testing.T) {
 		goldenChain:                             {Chain: chain},
 		goldenClaim:                             {Claim: claim},
 		goldenClaim + goldenLast:                {Claim: claim, Last: last},
+		goldenTrace + goldenLost + goldenState:  {Trace: &withState, LostTry: 1<<63 | 0xab},
+		goldenClaim + goldenLast + goldenWait:   {Claim: claim, Last: last, WorkerTimeout: 5 * time.Minute},
 		goldenTrace + goldenState:               {Trace: &withState},
 		goldenTrace + goldenClaim + goldenState: {Trace: &withState, Claim: claim},
 
@@ -81,6 +86,14 @@ func TestFirstDueTimeIsStoredAndRelease7SkipsIt(t *testing.T) {
 	var old Call
 	rest = old.CutNotes([]byte(notes), recordNotes&^firstDueNote)
 	if string(rest) != "down" || !reflect.DeepEqual(old, Call{Trace: c.Trace}) {
+		t.Errorf("without the note, read %+v and the error %q", old, rest)
+	}
+}
+
+func TestRelease9SkipsALostTry(t *testing.T) {
+	var old Call
+	rest := old.CutNotes([]byte(goldenTrace+goldenLost+goldenState+"down"), recordNotes&^workerNote)
+	if string(rest) != "down" || old.Trace.Parent.State == "" || !reflect.DeepEqual(old, Call{Trace: old.Trace}) {
 		t.Errorf("without the note, read %+v and the error %q", old, rest)
 	}
 }

@@ -61,6 +61,7 @@ func (store Store) Add(c Call) error {
 // Put stores c, and gives it an ID if it has none. A task then waits for a try, so none has claimed it.
 func (store Store) Put(c *Call) (err error) {
 	c.Claim.Token = 0
+	c.WorkerTimeout = 0
 	if !c.isWork() || !store.KeepsChains() {
 		c.Chain = Chain{}
 	}
@@ -94,6 +95,7 @@ func (store Store) Put(c *Call) (err error) {
 		store.PutRecord(c.catalogKey(), nil)
 	}
 	store.nameTask(c)
+	store.noteLostTry(c)
 	if c.hasNote() {
 		store.putNote(c.Owner, c.ID, c.note())
 	}
@@ -126,6 +128,7 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 		store.save(s)
 	}
 	store.unnameTask(&c)
+	store.forgetLostTry(&c)
 	if c.hasNote() {
 		store.deleteNote(c.Owner, c.ID)
 	}

@@ -3,6 +3,7 @@ package tasks
 import (
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/txstate"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
@@ -14,6 +15,7 @@ type Outcome struct {
 	Succeeded   bool
 	Interrupted bool            // the try has failed because its node has ended it. Without Again, Err reports that
 	Late        bool            // the success of a try that was abandoned, and has been counted as a failure
+	Lost        bool            // the failure of a try on a worker that has not reported its end, and may yet succeed
 	Err         error           // nil if the task is done with
 	Again       *taskcall.Again // after Err; if nil, calls.Store.Retry decides
 	Then        []byte          // the command that takes its result or failure; nil for none
@@ -32,6 +34,9 @@ func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 	}
 	if !there && err == nil && o.Late {
 		c, there, err = store.TakeMoved(&o.Task)
+	}
+	if o.Lost && store.Tx.Capability(work.TimeoutCapability) > 0 {
+		c.LostTry = o.Token
 	}
 	switch {
 	case !there && err == nil && o.Token&taskcall.WorkerBit != 0:

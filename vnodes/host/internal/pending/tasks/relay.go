@@ -31,6 +31,15 @@ type Relay struct {
 
 	// Numbered replaces Command from taskcall.NumberedVersion on. An older leader overlooks it, and so cannot run it twice.
 	Numbered *Numbered `json:"numbered,omitempty"`
+	// Late is the success of a worker's try that was given up. An older leader overlooks it, and only checks the claim.
+	Late *LateSuccess `json:"late,omitempty"`
+}
+
+// LateSuccess travels twice, because the service's code needs the task to make a command of the worker's result, and must not
+// run inside the relay's command. The first relay fetches the task, and the second brings that command.
+type LateSuccess struct {
+	Fetch bool   `json:"fetch,omitempty"`
+	Then  []byte `json:"then"`
 }
 
 // Numbered is a command that runs once, however often it is sent. A try has one under way at a time.
@@ -60,6 +69,9 @@ type RelayedOutcome struct {
 type Receipt struct {
 	Fenced   []uint64 `json:"fenced,omitempty"`   // the tokens of the tries that no longer count
 	Replaced []uint64 `json:"replaced,omitempty"` // those of them whose task a later try has claimed
+
+	Lost bool   `json:"lost,omitempty"` // the try of a worker was given up, and its success would still count
+	Task []byte `json:"task,omitempty"` // its body, for LateSuccess.Fetch
 
 	Ran   bool      `json:"ran,omitempty"` // the Command
 	Code  wire.Code `json:"code,omitempty"`
@@ -103,6 +115,8 @@ func ServeRelay(store calls.Store, leader calls.Leader, body []byte) (reply []by
 		receipt, err = RunClaimed(store, leader, r.Tries[0], Numbered{Command: r.Command})
 	case r.Numbered != nil:
 		receipt, err = RunClaimed(store, leader, r.Tries[0], *r.Numbered)
+	case r.Late != nil:
+		receipt, err = r.Late.serve(store, r.Tries[0])
 	case r.Tries[0].onWorker():
 		receipt, err = checkClaim(store, r.Tries[0])
 	default:

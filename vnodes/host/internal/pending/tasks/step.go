@@ -31,7 +31,7 @@ const MaxClaimBytes = 256 << 10
 
 // MustClaim reports whether a new try of c must claim it first, because an earlier one may still count.
 func (s *Step) MustClaim(c *calls.Call) bool {
-	return (c.Claim.Token != 0 || c.ID <= s.Doubted) && !c.Claim.OnWorker() // a worker's try is adopted
+	return (c.Claim.Token != 0 || c.LostTry != 0 || c.ID <= s.Doubted) && !c.Claim.OnWorker() // a worker's try is adopted
 }
 
 // ClaimSize is about how many bytes a claim of c writes.

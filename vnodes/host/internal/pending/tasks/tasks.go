@@ -47,10 +47,12 @@ func Cancel(store calls.Store, o hidden.Owner, name string) error {
 	c.Lane = hidden.Tasks
 	c.Time = due
 	claim := c.Claim
+	timeout := c.WorkerTimeout
 	if err := store.Put(&c); err != nil || !claim.OnWorker() {
 		return err
 	}
-	_, err = store.Claim(c.RecordKey(), claim.Token) // or the next leader could not know that the function may still run
+	// Without the claim, the next leader could not know that the function may still run.
+	_, err = store.ClaimWithin(c.RecordKey(), claim.Token, timeout)
 	return err
 }
 

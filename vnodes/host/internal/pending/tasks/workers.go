@@ -32,10 +32,25 @@ func Claimed(store calls.Store, try Try) (_ calls.Call, found bool, _ error) {
 
 func checkClaim(store calls.Store, try Try) (receipt Receipt, _ error) {
 	_, found, err := Claimed(store, try)
-	if !found {
-		receipt.Fenced = []uint64{try.Token}
+	if found || err != nil {
+		return receipt, err
 	}
+	receipt.Fenced = []uint64{try.Token}
+	_, receipt.Lost, err = store.WithLostTry(try.Key, try.Token)
 	return receipt, err
+}
+
+// serve takes a late success only from the task's LostTry. The result waits in the queue, so it obeys a pause.
+func (l *LateSuccess) serve(store calls.Store, try Try) (Receipt, error) {
+	c, found, err := store.WithLostTry(try.Key, try.Token)
+	switch {
+	case !found:
+		return Receipt{}, err
+	case l.Fetch:
+		return Receipt{Lost: true, Task: c.Body}, nil
+	}
+	step := Step{Outcomes: []Outcome{{Task: c, Token: try.Token, Succeeded: true, Then: l.Then}}}
+	return Receipt{}, step.StoreOutcomes(store)
 }
 
 // unclaimCanceled removes the claim that a cancel has kept for a worker's try, which has now failed. The task's next try then
