@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 	"github.com/ringcore/ringcore/workflow/internal/recovery"
 	"github.com/ringcore/ringcore/workflow/internal/replay"
@@ -86,7 +87,6 @@ func (v review) warnOfUnnoticedFailures() {
 // warnOfExhaustedItems warns if the function has ended after items of a batch ran out of tries. Each returns no error for
 // those, so the function may not have seen them. If the run itself has run out of tries, only the steps that undo count.
 func (v review) warnOfExhaustedItems(failure error) {
-	const remedy = "A task with Retry: typed.Retry{For: typed.Forever} waits out an outage instead"
 	steps := v.replay.Steps
 	if v.replay.Exhausted != nil {
 		steps = steps[v.replay.UndoFrom:]
@@ -95,11 +95,20 @@ func (v review) warnOfExhaustedItems(failure error) {
 		switch {
 		case s.Kind != record.EachStep, !v.Store.Unexpected(s):
 		case failure == nil && s == recovery.Of(v.replay).UnfinishedBatch():
-			v.Store.Notice(record.DoubtfulRun, "last items", "has completed although items of %v ran out of tries. While it is kept, a retry by its key repeats those items. %s", s, remedy)
+			v.Store.Notice(record.DoubtfulRun, "last items", "has completed although items of %v ran out of tries. While it is kept, a retry by its key repeats those items. %s", s, v.remedyFor(s))
 		default:
-			v.Store.Notice(record.DoubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them. %s", s, remedy)
+			v.Store.Notice(record.DoubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them. %s", s, v.remedyFor(s))
 		}
 	}
+}
+
+// remedyFor returns the advice for a batch whose items have run out of tries.
+func (v review) remedyFor(batch *record.Step) string {
+	policy, _ := v.turn.service.code.Methods.TaskPolicy(wire.AppendString(nil, batch.Name)) // a missing task gets the usual advice
+	if policy.AtMostOnce {
+		return "The task has AtMostOnce, so each item gets one try, and one that has failed may have done its work: ask the other system before you repeat it"
+	}
+	return "A task with Retry: typed.Retry{For: typed.Forever} waits out an outage instead"
 }
 
 // warnOfDormantSteps warns if the ended function has a step that its retry did not repeat. The function may have relied on

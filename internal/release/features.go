@@ -80,7 +80,7 @@ var Features = []Feature{
 		"a delayed CancelCommand to cancel whichever run it finds, and a step with over 256 KiB of arguments to hold its run"},
 
 	{9, "log-replacement", 1, Harmless, ""},
-	{9, "task-workers", 1, Stored, "let the tasks that have a queue or run on a worker finish, and the batches with a queue too, " +
+	{9, "task-workers", 1, Stored, "list the remote tasks with By or drop them, let the tries on workers and the tasks and batches with a queue finish, " +
 		"and remove the users with the role worker, which are counted too"},
 	{9, "workflow-events", 1, Harmless, "expect SendOrStart to fail, its unread signals to start no further run, " +
 		"and a delayed signal to reach whichever run it finds"},

@@ -1,13 +1,18 @@
 package workers
 
 import (
+	"context"
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/worker"
+	"github.com/ringcore/ringcore/workflow"
 )
 
 func TestAtMostOnceRetriesNothing(t *testing.T) {
@@ -92,5 +97,16 @@ func TestAtMostOnceUnderRandomFaults(t *testing.T) {
 			s.worker(worker.Config{}, calls.takes(4*time.Second))
 			run(s)
 		})
+	})
+}
+
+func TestFailedAtMostOnceItemRecommendsNoRetry(t *testing.T) {
+	broken := pay.By(func(context.Context, typed.Run, string) (string, error) { return "", errors.New("down") })
+	pays := flows(func(w *workflow.Run, items []string) (string, error) {
+		return strings.Join(batch(w, pay, items, workflow.Pace{}), " "), nil
+	}, broken)
+	testcluster.Simulate(t, 1, node.Config{Partitions: 8, Services: pays.Services}, func(t *testing.T, c *testcluster.Cluster) {
+		testcluster.Eventually(t, "the start", func() error { return flow.Start(t.Context(), c.Node(0), "k", []string{"a"}) })
+		(&shop{Cluster: c, t: t}).wantWarning("ran out of tries", "The task has AtMostOnce")
 	})
 }

@@ -156,6 +156,16 @@ func TestRollbackCheckCountsUsersWithTheRoleWorker(t *testing.T) {
 	}, testcluster.Secure)
 }
 
+func TestRollbackCheckCountsRemoteTasksThatWait(t *testing.T) {
+	story(t, 1, job{}, func(s *shop) {
+		s.start("k", 3)
+		stored, err := s.Node(0).Admin().(admin.FullNode).StoredWork(s.t.Context())
+		if err != nil || stored.Counts[work.Capability] != 3 {
+			s.t.Errorf("the counts are %v, %v", stored.Counts, err)
+		}
+	})
+}
+
 // logText is a log that may be read while it is written.
 type logText struct {
 	mu   sync.Mutex

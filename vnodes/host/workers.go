@@ -27,6 +27,16 @@ func (m *Manager) NotRemote(service string, tasks []string) (others []string) {
 	return others
 }
 
+// IsRemote reports whether a call is a task that this node's release lists as Remote.
+func (m *Manager) IsRemote(service string, c *DeferredCall) bool {
+	svc := m.env.Services[wire.ServiceID(service)]
+	if svc == nil || c.call.Kind != calls.Task {
+		return false
+	}
+	policy, err := svc.TaskPolicy(c.Body)
+	return err == nil && policy.Remote
+}
+
 // AdoptTry starts a stand-in for the try of a worker, if this node leads its partition. It does not block.
 func (m *Manager) AdoptTry(claim exchange.Claim) { m.deferred.AdoptTry(claim) }
 

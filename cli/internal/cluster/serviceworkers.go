@@ -18,9 +18,10 @@ type serviceWorkers struct {
 
 func (a *app) serviceWorkers() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "workers SERVICE",
-		Short:   "List the workers that run a service's remote tasks, and the tasks that no worker asks for",
-		Long:    "A worker is listed until a minute after its last request. service pending shows which worker runs each try.",
+		Use:   "workers SERVICE",
+		Short: "List the workers that run a service's remote tasks, and the tasks that no worker asks for",
+		Long: "A worker is listed until a minute after its last request. service pending shows which worker runs each try.\n" +
+			"The table names five of a worker's tasks and queues, and counts the rest. -o json has them all.",
 		Example: "  ringcore service workers media",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,15 +39,26 @@ func (a *app) serviceWorkers() *cobra.Command {
 	return a.Watchable(cmd)
 }
 
+// namesShown keeps a table readable, since a worker may have hundreds of queues.
+const namesShown = 5
+
+func word(text string) string { return base.Dash(base.Printable(text, "")) }
+
+func someOf(names []string) string {
+	if len(names) > namesShown {
+		return fmt.Sprintf("%s,+%d", word(strings.Join(names[:namesShown], ",")), len(names)-namesShown)
+	}
+	return word(strings.Join(names, ","))
+}
+
 func (a *app) printWorkers(service string, view *admin.ActivityView) error {
-	word := func(words ...string) string { return base.Dash(base.Printable(strings.Join(words, ","), "")) }
 	var workers, unserved base.Rows
 	for _, w := range view.Workers {
 		slots := "-"
 		if w.Slots > 0 {
 			slots = fmt.Sprint(w.Slots)
 		}
-		workers.Add(word(w.Name), word(w.Address), word(w.Tasks...), word(w.Queues...), w.Running, slots, base.LocalTime(w.LastSeen))
+		workers.Add(word(w.Name), word(w.Address), someOf(w.Tasks), someOf(w.Queues), w.Running, slots, base.LocalTime(w.LastSeen))
 	}
 	for _, u := range view.Unserved {
 		unserved.Add(word(u.Task), word(u.Queue), u.Waiting, base.LocalTime(u.Since))

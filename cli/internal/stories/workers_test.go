@@ -96,5 +96,9 @@ func TestOperatorsSeeWorkersAndTheTasksThatLackOne(t *testing.T) {
 		s.ok("check --format nagios")
 		close(finish)
 		s.wantGauges(0, 0, 2)
+
+		simworker.Start(c, worker.Config{Name: "wide", Queues: strings.Split("abcdefgh", "")}, function)
+		s.ok("service workers media", " a,b,c,d,e,+3 ")
+		s.ok("service workers media -o json", `"h"`)
 	})
 }

@@ -42,7 +42,7 @@ func (c *Cluster) CountStoredWork(ctx context.Context, workflows []string) (admi
 func (c *Cluster) countCalls(ctx context.Context, service string, counts map[string]int64) error {
 	for _, parked := range []bool{false, true} {
 		complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
-			if call.Queue() != "" || call.OnWorker() {
+			if call.Queue() != "" || call.OnWorker() || c.Vnodes.IsRemote(service, call) {
 				counts[work.Capability]++
 			}
 			if call.HasWorkerTimeout() {

@@ -6,7 +6,16 @@ import { card, empty, notice, table, truncated } from "../parts.js";
 
 const maxShown = 20; // rows of each table, until the reader asks for all
 
-const names = (list) => (list?.length > 0 ? h("span", { class: "tags" }, list.map((name) => h("code", { key: name }, name))) : "–");
+const namesShown = 5; // of a worker's tasks, and of its queues
+
+function names(list) {
+  if (!list?.length) return "–";
+  const rest = list.slice(namesShown);
+  const shown = list.slice(0, namesShown).map((name) => h("code", { key: name }, name));
+  if (rest.length > 0) shown.push(h("span", { key: "", title: rest.join(", ") }, `and ${count(rest.length)} more`));
+  return h("span", { class: "tags" }, shown);
+}
+
 const when = (at) => h("span", { title: dateTime(at) }, ago(at));
 
 function workerTable(list) {
