@@ -83,6 +83,7 @@ func (a Alarm) By(fn func(tx *ringcore.Tx, h AlarmHistory) (next time.Time, err 
 		next, err := fn(tx, historyOf(args.ForHandler(a.Version, tx.Now())))
 		return next.UTC(), err
 	})
+	m.builtin = true // only the nodes call it
 	m.alarm = new(alarm.Declaration(a))
 	if a.Name == "" || a.Key == "" {
 		m.invalid = ringcore.Errorf(ringcore.CodeBadRequest, "the alarm %q needs both a Name and a Key", a.Name)

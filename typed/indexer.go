@@ -85,9 +85,9 @@ func (m Methods) withIndexes() Methods {
 	for _, x := range indexers {
 		fill := func(tx *ringcore.Tx, _ []byte) ([]byte, error) { return nil, x.update(tx, nil) }
 		m = append(m,
-			Method{kind: command, name: x.FillMethod(), takes: parameterOf[struct{}](nil), run: fill},
+			Method{kind: command, name: x.FillMethod(), builtin: true, takes: parameterOf[struct{}](nil), run: fill},
 			Method{kind: cover, name: x.FillMethod(), takes: parameterOf[struct{}](nil), cover: x.listOutdated})
-		m = append(m, x.repairMethods()...)
+		m = append(m, x.repairMethods().Builtin()...)
 	}
 	return m
 }
@@ -243,7 +243,7 @@ func (x *indexer) refusal(format string, args ...any) error {
 
 // postMethod is the command by which a term takes a post. Every service has it, so a release that does not declare an
 // index still takes the posts of one that does.
-var postMethod = Method{kind: command, name: index.PostMethod, internal: true, takes: parameterOf[index.Post](nil), run: by(nil, onPost)}
+var postMethod = Method{kind: command, name: index.PostMethod, internal: true, builtin: true, takes: parameterOf[index.Post](nil), run: by(nil, onPost)}
 
 // onPost counts how often each entry was added and removed. Each post runs once, so the sum is right in whichever order
 // they run, as when an operator has parked one and retries it.

@@ -28,6 +28,7 @@ type Method struct {
 	blind      bool
 	internal   bool
 	public     bool
+	builtin    bool // it is Ringcore's own, and no exported declaration names it
 	keepReply  time.Duration
 	run        func(tx *ringcore.Tx, args []byte) ([]byte, error)
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
@@ -40,6 +41,9 @@ type Method struct {
 	group  func(key string, args []byte) (string, error) // nil if the task has no LimitPer
 	failed func(Failure) (otherwise []byte, err error)   // nil if the task has no Else
 	takers []commandName                                 // its Then and its Else
+	allows []commandName                                 // what a worker's try may call; nil without Allow
+
+	carries func(args []byte) string // see Carrying
 
 	spacing *spacing           // of a task
 	around  aroundFunc         // set by Around
@@ -153,7 +157,8 @@ func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) err
 func (m Methods) CheckMethods() error {
 	seen := make(map[[2]string]bool)
 	for i := range m {
-		if err := cmp.Or(m[i].invalid, m[i].checkListing(), m[i].policy.Check(), m.checkTakers(&m[i]), m.checkBucket(&m[i])); err != nil {
+		f := &m[i]
+		if err := cmp.Or(f.invalid, f.checkListing(), f.policy.Check(), m.checkTakers(f), m.checkAllowed(f), m.checkBucket(f)); err != nil {
 			return err
 		}
 		id := [2]string{m[i].kind, m[i].name}

@@ -29,7 +29,7 @@ func listOldBody() []byte { return append(wire.AppendString(nil, migrateName), "
 func (m Methods) migrateMethod(kind string) *Method {
 	switch kind {
 	case command:
-		return &Method{kind: kind, name: migrateName, takes: parameterOf[oldValue](nil), run: by(nil, m.rewrite)}
+		return &Method{kind: kind, name: migrateName, builtin: true, takes: parameterOf[oldValue](nil), run: by(nil, m.rewrite)}
 	case cover:
 		return &Method{kind: kind, name: migrateName, takes: parameterOf[struct{}](nil), cover: m.listOld}
 	}

@@ -12,7 +12,7 @@ func (m Methods) purgeMethod() *Method {
 		tx.Purge()
 		return nil, m.updateIndexes(tx)
 	}
-	return &Method{kind: command, name: schema.PurgeMethod, internal: true, takes: parameterOf[struct{}](nil), run: purge}
+	return &Method{kind: command, name: schema.PurgeMethod, internal: true, builtin: true, takes: parameterOf[struct{}](nil), run: purge}
 }
 
 // TellOfPurge lets the workflows of the service, if it has any, answer the parents of a run whose key is being purged.

@@ -25,7 +25,8 @@ import (
 // goes on while the nodes are restarted or the partition gets another leader. If its worker dies, the try fails after
 // WorkerTimeout, and counts against Retry. While no worker asks for the task, it waits, which uses up no tries.
 //
-// The service's Arounds do not wrap a remote task. Pass them to worker.Run.
+// The service's Arounds do not wrap a remote task. Pass them to worker.Run. Use [Method.Allow] to limit the commands
+// that a worker can call.
 func (t Task[A, R]) Remote() Method {
 	m := t.By(nil)
 	m.policy.Remote = true

@@ -370,7 +370,7 @@ func startTask(tx *ringcore.Tx, e header.Envelope, id, queue string, body []byte
 
 // FromTask lets a running task call the command c on the key that started the task, for example to store progress or
 // streamed output. ctx must be the task's context. FromTask returns when the command has committed. c must belong to
-// the task's service, and may be Internal.
+// the task's service, and may be Internal. On a worker, [Method.Allow] may limit the commands.
 //
 // If the task has been cancelled, its key has been purged, or a later try of the task has started, FromTask does not
 // run the command and returns [ErrCanceled]. If the command fails, FromTask returns its error without retrying. If the

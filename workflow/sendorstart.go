@@ -67,7 +67,16 @@ func (f Workflow[A, R]) sendOrStartMethod(s *service) typed.Method {
 			return none{}, err
 		}
 		return none{}, s.sendOrStart(tx, record.Origin{Workflow: f.Name, Args: args, Caller: tx.Caller()}, r.Signal, r.Value)
-	})
+	}).Carrying(signalIn)
+}
+
+// signalIn returns the signal's name in a SendOrStartRequest, as the handler reads it; "" if the request is malformed.
+func signalIn(request []byte) string {
+	var r SendOrStartRequest[json.RawMessage, json.RawMessage]
+	if err := (typed.JSON{}).Unmarshal(request, &r); err != nil {
+		return ""
+	}
+	return r.Signal
 }
 
 func (s *service) sendOrStart(tx *ringcore.Tx, o record.Origin, name string, value json.RawMessage) error {

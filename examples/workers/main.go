@@ -23,7 +23,7 @@ var (
 
 func service(onAnnounce func(context.Context, typed.Run, Report) (struct{}, error)) ringcore.Service {
 	return workflow.Service("reports", publish.By(onPublish), announce.By(onAnnounce),
-		tasks.Render.Remote(), tasks.Compress.Remote(), countWords.Remote())
+		tasks.Render.Remote().Allow(), tasks.Compress.Remote().Allow(), countWords.Remote().Allow())
 }
 
 func onPublish(w *workflow.Run, text string) (r Report, _ error) {

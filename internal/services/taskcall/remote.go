@@ -24,6 +24,8 @@ type Remote interface {
 	Space(task []byte, now time.Time) (wait time.Duration, crowded []byte)
 	// Finish returns what RunTask would, had the function returned that value or failure.
 	Finish(ctx context.Context, task []byte, result Value, failure error) (then []byte, err error)
+	// CheckCommand fails unless a worker's try of the task may run cmd. It runs none of an author's code.
+	CheckCommand(task, cmd []byte) error
 
 	// Functions returns the names of the tasks that a worker can run, by service. It fails for methods that have no
 	// place on a worker.

@@ -124,7 +124,7 @@ type Ruling struct {
 type Command struct {
 	Handle         string          `json:"handle"`
 	Number         uint64          `json:"number"`  // rises from 1 within a try. A command that is sent again with its number runs once
-	Command        string          `json:"command"` // its name. It may be Internal
+	Command        string          `json:"command"` // its name. It may be Internal. The task's Allow limits the choice
 	Args           json.RawMessage `json:"args,omitzero"`
 	ArgsBase64     []byte          `json:"args_base64,omitzero"` // instead of args, in the command's Codec
 	IdempotencyKey []byte          `json:"idempotency_key_base64,omitzero"`

@@ -191,7 +191,7 @@ func (f *fencedCommand) do(store calls.Store, r calls.Leader) (fatal error) {
 		return nil
 	}
 	if f.cmd.Number > 0 {
-		f.receipt, fatal = tasks.RunClaimed(store, r, tasks.Try{Key: t.key, Token: t.entry.Token}, f.cmd)
+		f.receipt, fatal = tasks.RunClaimed(store, r, t.r.v.Service, tasks.Try{Key: t.key, Token: t.entry.Token}, f.cmd)
 		return fatal
 	}
 	failed, fatal := r.Run(tasks.CommandOf(&t.call, f.cmd.Command))

@@ -17,3 +17,11 @@ func (s *Service) TaskPolicies() []taskcall.Policy {
 	}
 	return nil
 }
+
+// CheckWorkerCommand fails unless a worker's try of the task may run cmd.
+func (s *Service) CheckWorkerCommand(task, cmd []byte) error {
+	if declarer, ok := s.Proto.(taskcall.RemoteDeclarer); ok {
+		return declarer.Remotely().CheckCommand(task, cmd)
+	}
+	return nil
+}

@@ -16,7 +16,7 @@ func (n *nested) serveRelay(store calls.Store, body []byte) ([]byte, error) {
 	if !n.x.v.DecideByRole(admission.Timer).Runs() {
 		return nil, wire.Errorf(wire.Refused, "this cluster is not the primary, and runs no tasks")
 	}
-	return tasks.ServeRelay(store, n, body)
+	return tasks.ServeRelay(store, n, n.x.v.Service, body)
 }
 
 // elseOf implements tasks.Else. A failure of the service's code is logged, and must not keep an operator from dropping

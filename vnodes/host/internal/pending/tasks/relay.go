@@ -100,7 +100,7 @@ func (r *Relay) Encode() ([]byte, error) {
 func IsRelay(body []byte) bool { return len(body) > 0 && body[0] == opRelay }
 
 // ServeRelay runs the command of a Relay, and returns its Receipt.
-func ServeRelay(store calls.Store, leader calls.Leader, body []byte) (reply []byte, err error) {
+func ServeRelay(store calls.Store, leader calls.Leader, svc *service.Service, body []byte) (reply []byte, err error) {
 	var r Relay
 	if err := json.Unmarshal(body[1:], &r); err != nil || len(r.Tries) == 0 {
 		return nil, wire.ErrBody
@@ -112,9 +112,9 @@ func ServeRelay(store calls.Store, leader calls.Leader, body []byte) (reply []by
 	case r.Outcome != nil:
 		err = r.Outcome.store(store, r.Tries[0])
 	case r.Command != nil:
-		receipt, err = RunClaimed(store, leader, r.Tries[0], Numbered{Command: r.Command})
+		receipt, err = RunClaimed(store, leader, svc, r.Tries[0], Numbered{Command: r.Command})
 	case r.Numbered != nil:
-		receipt, err = RunClaimed(store, leader, r.Tries[0], *r.Numbered)
+		receipt, err = RunClaimed(store, leader, svc, r.Tries[0], *r.Numbered)
 	case r.Late != nil:
 		receipt, err = r.Late.serve(store, r.Tries[0])
 	case r.Tries[0].onWorker():
@@ -163,7 +163,7 @@ func claimAll(store calls.Store, tries []Try) (receipt Receipt, err error) {
 
 // RunClaimed runs a command only for a try that has claimed its task before. A request may arrive after its try has
 // ended, and a later try replaces a claim, but need not make one.
-func RunClaimed(store calls.Store, leader calls.Leader, try Try, cmd Numbered) (Receipt, error) {
+func RunClaimed(store calls.Store, leader calls.Leader, svc *service.Service, try Try, cmd Numbered) (Receipt, error) {
 	value, _ := store.Tx.Get(try.Key)
 	if calls.ClaimOf(value).Token != try.Token && try.onWorker() {
 		return Receipt{Fenced: []uint64{try.Token}}, store.Tx.Err()
@@ -177,21 +177,28 @@ func RunClaimed(store calls.Store, leader calls.Leader, try Try, cmd Numbered) (
 	}
 	switch last := task.Last; {
 	case cmd.Number == 0:
-		return runCommand(leader, &task, cmd.Command)
+		return runCommand(leader, svc, &task, cmd.Command)
 	case cmd.Number < last.Number: // the try has gone on, and waits for no receipt
 		return Receipt{}, nil
 	case cmd.Number == last.Number:
 		return Receipt{Ran: true, Code: last.Code, Reply: []byte(last.Reply)}, nil
 	}
-	receipt, err := runCommand(leader, &task, cmd.Command)
+	receipt, err := runCommand(leader, svc, &task, cmd.Command)
 	if err != nil {
 		return Receipt{}, err
 	}
 	return receipt, store.KeepLastCommand(try.Key, calls.LastCommand{Number: cmd.Number, Code: receipt.Code, Reply: string(receipt.Reply)})
 }
 
-func runCommand(leader calls.Leader, task *calls.Call, cmd []byte) (Receipt, error) {
-	failed, fatal := leader.Run(CommandOf(task, cmd))
+// runCommand judges a worker's command by the task in the record, since a worker can claim anything else about itself.
+func runCommand(leader calls.Leader, svc *service.Service, task *calls.Call, cmd []byte) (Receipt, error) {
+	var failed, fatal error
+	if task.Claim.OnWorker() {
+		failed = svc.CheckWorkerCommand(task.Body, cmd)
+	}
+	if failed == nil {
+		failed, fatal = leader.Run(CommandOf(task, cmd))
+	}
 	if e, ok := errors.AsType[*wire.Error](service.UserError(failed)); ok {
 		return Receipt{Ran: true, Code: e.Code, Reply: []byte(e.Message), Failed: failed}, fatal
 	}
