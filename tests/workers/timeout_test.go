@@ -251,3 +251,16 @@ func TestSuccessAfterTheTimeoutCounts(t *testing.T) {
 		s.want(time.Second, "k", "ok late")
 	})
 }
+
+func TestSuccessDuringALongCutIsNotRepeated(t *testing.T) {
+	story(t, 3, job{}, func(s *shop) {
+		w := s.worker(worker.Config{}, s.takes(10*time.Second))
+		keys := s.start("k", 8)
+		s.awaitRunning(8)
+		w.Isolate()
+		time.Sleep(45 * time.Second)
+		s.Heal()
+		s.wantDone(20*time.Second, keys)
+		s.wantCalls(8)
+	})
+}
