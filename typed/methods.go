@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/roster"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -88,8 +89,8 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.internal && !tx.Deferred() {
-		return nil, ringcore.Errorf(wire.Refused, "the command %q is internal: only timers, messages and tasks run it", f.name)
+	if f.internal && !tx.Deferred() && !txstate.Of(tx).ByLeader {
+		return nil, ringcore.Errorf(wire.Refused, "the command %q is internal: only timers, messages and tasks run it, and the service's WhileLeading", f.name)
 	}
 	if err := f.admitCall(tx); err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ type Command[A, R any] struct {
 	Blind   bool   // the command does not read the value that it replaces; only for BlindMethods
 	Codec   Codec  // JSON if nil
 	Options
-	// Internal allows only timers, messages and tasks to run the command. Other callers are refused.
+	// Internal allows only timers, messages, tasks and the service's own WhileLeading to run the command. Other callers are refused.
 	Internal bool
 	// Public lets your application's end users call the command, through Node.PublicHandler. The command's handler must
 	// check that the user, whose name is tx.Caller(), is allowed to do this.

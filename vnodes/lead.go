@@ -63,9 +63,19 @@ func (l *Leadership) Locate(bucket string, key []byte) ring.Partition {
 	return l.tenure().Ring.Locate(bucket, key)
 }
 
-// Key returns some key of the partition, in the bucket "". A command for it runs on the partition's own vnode. The key is a
-// short text that begins with "partition-", and is another after a resize.
+// Key returns some key of the partition, in the bucket "". A command for it runs on the partition's own vnode, unless the command
+// declares a Bucket: use [Leadership.KeyIn] then. The key is a short text that begins with "partition-", and is another after a
+// resize.
 func (l *Leadership) Key() []byte { return []byte(l.tenure().Key) }
+
+// KeyIn is [Leadership.Key] for a bucket. It finds the key by trial, with about as many hashes as there are partitions.
+func (l *Leadership) KeyIn(bucket string) []byte {
+	for n := 0; ; n++ {
+		if key := []byte(bridge.TrialKey(n)); l.Owns(bucket, key) {
+			return key
+		}
+	}
+}
 
 // Token is a fencing token: it is higher than that of every earlier Leadership that has owned any of the partition's keys,
 // also across moves and resizes.
@@ -88,7 +98,7 @@ func (l *Leadership) Resigning() <-chan struct{} { return l.tenure().Resigning }
 
 var errLeadershipEnded = wire.Errorf(wire.Unavailable, "the call was not sent, because its leadership has ended: return from WhileLeading")
 
-// Command is ringcore.Node.Command.
+// Command is ringcore.Node.Command. It can also call the Internal commands of its own service, for any key.
 func (l *Leadership) Command(ctx context.Context, service string, call wire.Call) ([]byte, error) {
 	if err := l.ended(); err != nil {
 		return nil, err

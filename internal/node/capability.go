@@ -97,6 +97,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
 		{Name: header.JSONCapability, Newest: 1},
+		{Name: header.LeaderCapability, Newest: 1},
 		{Name: keyview.Capability, Newest: 1},
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: calltrace.StateVersion},

@@ -87,4 +87,5 @@ var Features = []Feature{
 	{9, "workflow-timeout", 1, Stored, "let the runs with a Timeout end, and free those that have failed after their timeout"},
 
 	{10, "worker-timeout", 1, Stored, "let the tries that have begun with a WorkerTimeout finish"},
+	{10, "leader-calls", 1, Harmless, "expect the calls of Internal commands by WhileLeading to fail"},
 }

@@ -206,6 +206,22 @@ func TestTokensRiseWithWrongClocks(t *testing.T) {
 	})
 }
 
+func TestTokensRiseInASwitchOverAfterClocksWereAhead(t *testing.T) {
+	withOneAndThreeReplicas(t, func(t *testing.T, replicas int) {
+		simulateScrapers(t, replicas, 0, func(_ *testing.T, c *testcluster.Cluster, w *world) {
+			for _, offset := range []time.Duration{time.Hour, 0} {
+				for _, n := range c.Nodes() {
+					c.Machine(n).SetClock(offset)
+				}
+				time.Sleep(20 * time.Second)
+				w.planned(c, "a restart", time.Minute, func() { c.Restart(c.Node(0)) })
+			}
+			c.SwitchOver()
+			w.awaitOwners(5*time.Second, 1)
+		})
+	})
+}
+
 func TestNoWorkWhilePausedOrDraining(t *testing.T) {
 	simulateScrapers(t, 1, 0, func(t *testing.T, c *testcluster.Cluster, w *world) {
 		for want, paused := range []bool{true, false} {

@@ -72,7 +72,7 @@ func (k *kindMeter) method(body []byte) *methodMeter {
 	if meters == nil {
 		return nil
 	}
-	_, body = header.Parse(body, header.EndUser|header.Once|header.JSON)
+	_, body = header.Parse(body, header.Leader|header.EndUser|header.Once|header.JSON)
 	for _, m := range *meters {
 		if bytes.HasPrefix(body, m.Prefix) {
 			return m

@@ -78,6 +78,9 @@ func (r *Router) serveCall(in Inbound) {
 	case in.From == "" && header.NamesUser(c.Body):
 		r.refuse(in.To, enduser.ErrUnvouched)
 		return
+	case in.From == "" && header.FromLeader(c.Body):
+		r.refuse(in.To, errors.New("only nodes of the cluster may call as a partition's leader"))
+		return
 	case c.Flags&wire.CallBatch == 0:
 	case in.From == "":
 		r.refuse(in.To, errors.New("only nodes of the cluster may send batches"))

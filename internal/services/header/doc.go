@@ -3,7 +3,8 @@
 // A body is any of these marks, in this order, and then the method's name and the arguments. A field without a type
 // is bytes after their uvarint length.
 //
-//	EndUser   "\x09\x00end-user"      | name
+//	Leader    "\x07\x00leader"                              ┐ at most one
+//	EndUser   "\x09\x00end-user"      | name                ┘
 //	TaskID    "\x08\x00task-id"       | id
 //	Task      "\x0e\x00task-envelope" | u8 canceled | name | head
 //	Queue     "\x06\x00queue"         | name
@@ -20,5 +21,5 @@
 //
 // The same rule keeps callers from forging a mark. Each reader tells [Parse] which marks it accepts, and any other is
 // left as such a name. The host accepts Question only in a message, and Task, TaskID and Queue only in a task. It
-// accepts EndUser only as the first mark, where every entrance of a node looks for it.
+// accepts EndUser and Leader only as the first mark, where every entrance of a node looks for them.
 package header

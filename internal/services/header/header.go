@@ -3,12 +3,16 @@ package header
 // JSONCapability says that all members read calls with the mark JSON.
 const JSONCapability = "json-calls"
 
+// LeaderCapability says that all members read the mark Leader, and refuse it from clients.
+const LeaderCapability = "leader-calls"
+
 // Marks is a set of the parts that a header can have.
 type Marks uint16
 
 // The marks, in the order in which they are written.
 const (
-	EndUser  Marks = 1 << iota // a node has authenticated the caller; never stored
+	Leader   Marks = 1 << iota // the service's own WhileLeading calls, so the command may be Internal; never stored
+	EndUser                    // a node has authenticated the caller; never stored
 	TaskID                     // on the way to Tx.Start; the host moves the ID into the task's record
 	Task                       // the task has an Envelope
 	Queue                      // the task is for the workers of one queue
@@ -25,7 +29,7 @@ const (
 
 // markers has the bytes that begin each mark, by the number of its bit.
 var markers = [...]string{
-	"\x09\x00end-user", "\x08\x00task-id", "\x0e\x00task-envelope", "\x06\x00queue",
+	"\x07\x00leader", "\x09\x00end-user", "\x08\x00task-id", "\x0e\x00task-envelope", "\x06\x00queue",
 	"\x02\x00q", "\x02\x00i", "\x02\x00w", "\x02\x00p", "\x02\x00r", "\x02\x00j",
 }
 

@@ -25,6 +25,9 @@ func Parse(body []byte, accepted Marks) (h Header, rest []byte) {
 		if Coverage.Has(mark) {
 			left &^= Coverage
 		}
+		if mark == Leader {
+			left &^= EndUser // the entrances would not see it there
+		}
 	}
 	return h, body
 }
@@ -115,6 +118,9 @@ func cutWindow(b []byte) (_ Window, rest []byte, ok bool) {
 // NamesUser reports whether body names an end user. Nodes accept such a call from each other, and from no client.
 func NamesUser(body []byte) bool { return UserOf(body) != nil }
 
+// FromLeader reports whether body has the mark Leader. Nodes accept such a call from each other, and from no client.
+func FromLeader(body []byte) bool { return hasMarker(body, markerOf(Leader)) }
+
 // UserOf returns the end user that body names; nil if it names none.
 func UserOf(body []byte) []byte {
 	if !hasMarker(body, markerOf(EndUser)) {
@@ -128,7 +134,7 @@ func UserOf(body []byte) []byte {
 // It is for code that shows or checks calls.
 func Method(body []byte) (name, args []byte, ok bool) {
 	if mayBeMarked(body) {
-		_, body = Parse(body, EndUser|Task|Queue|Question|Once|JSON)
+		_, body = Parse(body, Leader|EndUser|Task|Queue|Question|Once|JSON)
 	}
 	return wire.CutBytes(body)
 }

@@ -23,6 +23,7 @@ type Call[R any] struct {
 	Deferred  bool   // see vnodes.Tx.Deferred
 	Retried   bool   // see vnodes.Tx.Retried
 	Reserve   bool   // see vnodes.Tx.UseReserve
+	ByLeader  bool   // the service's own WhileLeading has made the call
 	Caller    string // see vnodes.Tx.Caller
 	Bucket    string
 	Key       []byte

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/covering"
@@ -34,3 +35,6 @@ func NewLeadership(t Tenure) *Leadership { return &Leadership{t} }
 
 // Tenure returns what NewLeadership was given.
 func (l *Leadership) Tenure() *Tenure { return &l.tenure }
+
+// TrialKey returns the nth of the keys among which a Leadership finds one of its partition.
+func TrialKey(n int) string { return "partition-" + strconv.Itoa(n) }

@@ -4,6 +4,7 @@
 //	leading.go   the [Part], whose one goroutine decides where a call should run
 //	duty.go      one vnode's state: whether a call runs, and what keeps the next from beginning
 //	tenure.go    one call, from the commit of its token until it has returned or is abandoned
+//	caller.go    the calls that it makes through its Leadership
 //	search.go    has a leader elected where there is none
 //	results.go   how the hook Lead has ended in this node's slots, for the status and the readiness check
 //

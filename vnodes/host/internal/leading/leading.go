@@ -2,7 +2,6 @@ package leading
 
 import (
 	"context"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
 // Most changes wake the part. It polls for the rest, such as the end of a pause between two calls.
@@ -64,7 +64,7 @@ func New(slots *slot.Table, logs Logs) *Part {
 func keyOfEachPartition(r *ring.Ring) []string {
 	keys := make([]string, r.Q())
 	for n, missing := 0, len(keys); missing > 0; n++ {
-		key := "partition-" + strconv.Itoa(n)
+		key := bridge.TrialKey(n)
 		if p := r.Locate("", []byte(key)); keys[p] == "" {
 			keys[p] = key
 			missing--

@@ -158,7 +158,7 @@ func (t *tenure) call(worker vnodes.LeadingWorker, token uint64) {
 	defer close(t.returned)
 	p := t.v.ID.Partition
 	lead := bridge.NewLeadership(bridge.Tenure{
-		Ctx: t.ctx, Caller: t.Config.Caller, Ring: t.Rings.Ring(),
+		Ctx: t.ctx, Caller: t.duty.part.callerOf(t.v), Ring: t.Rings.Ring(),
 		Partition: p, Key: t.duty.part.keys()[p], Token: token, Resigning: t.resigning,
 	})
 	t.err = errExited

@@ -49,6 +49,8 @@ type Service struct {
 	WorksWhileLeading bool // it is a vnodes.LeadingWorker
 	TakesBatches      bool // of typed.Command.DoAll: it is typed and exact, and no command needs its own admission
 
+	InternalCommands []string // the names of those that its WhileLeading may call
+
 	Buckets *Buckets // nil if its states are not marked with their bucket
 
 	// Contain runs a merge outside a vnode, and fails if that hangs. It is nil unless MergeMayHang.
@@ -126,8 +128,20 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 		return nil, fmt.Errorf("service %s: WhileLeading needs a leader, and a vnode with Merge, Blind or Exact may be leaderless: "+
 			"remove those methods, or move WhileLeading into an exact service", s.Name)
 	}
+	if methods, typed := svc.Proto.(optional.Typed); typed && svc.WorksWhileLeading {
+		svc.InternalCommands = internalCommands(methods.Endpoints())
+	}
 	svc.Buckets = bucketsOf(svc)
 	return svc, nil
+}
+
+func internalCommands(endpoints []vnodes.Endpoint) (names []string) {
+	for _, e := range endpoints {
+		if e.Kind == vnodes.CommandEndpoint && e.Internal {
+			names = append(names, e.Name)
+		}
+	}
+	return names
 }
 
 // hasFields reports whether a vnode of type t has more than a list of methods, which it may embed.

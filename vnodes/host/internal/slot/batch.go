@@ -26,13 +26,13 @@ const (
 func (v *Vnode) isBatch(body []byte) bool { return v.Service.TakesBatches && batch.Is(body) }
 
 // runEach runs the first calls of a batch, and at least one unless the batch is malformed.
-func (x *running) runEach() error {
+func (x *running) runEach(body []byte) error {
 	v := x.v
 	r := v.env.Rings.Ring()
 	t := new(commandTx)
 	began := time.Now()
 	written := 0
-	for calls := batch.Calls(x.r.Call.Body); len(calls) > 0; {
+	for calls := batch.Calls(body); len(calls) > 0; {
 		key, cmd, rest, ok := batch.Cut(calls)
 		if !ok || header.NamesUser(cmd) { // no entrance has checked that name
 			return x.endEach(wire.Errorf(wire.BadRequest, "the batch is malformed"))

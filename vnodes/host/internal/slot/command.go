@@ -81,6 +81,7 @@ type running struct {
 	slow     *slowCommand  // nil unless a slow handler is running
 	answered bool          // its caller has been told that it is too slow
 	split    bool          // it is a turn of a delivery, and not the last
+	byLeader bool          // see takeLeaderMark
 
 	openMaps openMaps
 	storing  backlog.Write // of a command without a log
@@ -160,10 +161,14 @@ func (x *running) run() (err error) {
 	if x.r.Call.Flags&wire.CallBatch != 0 {
 		return x.runBatch()
 	}
-	if x.v.isBatch(x.r.Call.Body) {
-		return x.runEach()
+	body := x.r.Call.Body
+	if x.v.Service.WorksWhileLeading {
+		body = x.takeLeaderMark(body)
 	}
-	x.reply, err = x.call(&x.tx, x.r.Call.Key, x.r.Call.Body)
+	if x.v.isBatch(body) {
+		return x.runEach(body)
+	}
+	x.reply, err = x.call(&x.tx, x.r.Call.Key, body)
 	return err
 }
 
@@ -172,6 +177,7 @@ func (x *running) call(t *commandTx, key, cmd []byte) ([]byte, error) {
 	v := x.v
 	t.user(x.r.Call.Bucket, key)
 	t.trace = x.r.Trace
+	t.handle.Call().ByLeader = x.byLeader
 	if v.Service.Buckets != nil && schema.Migrates(cmd) {
 		t.visible.purpose = migrating
 	}

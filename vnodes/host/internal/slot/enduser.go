@@ -28,6 +28,18 @@ func takeCaller(tx *vnodes.Tx, body []byte) ([]byte, error) {
 	return inner, nil
 }
 
+// takeLeaderMark notes whether the service's own WhileLeading has sent a command, and returns the rest of its body. The mark
+// counts only before the whole body, where the entrances look for it, and once no member passes it on from a client. Otherwise
+// it reads as a method that no service has.
+func (x *running) takeLeaderMark(body []byte) []byte {
+	if !header.FromLeader(body) || x.tx.Capability(header.LeaderCapability) == 0 {
+		return body
+	}
+	x.byLeader = true
+	_, rest := header.Parse(body, header.Leader)
+	return rest
+}
+
 // errorForCaller encodes the error that a command or query has returned, and marks it if its end user may read it.
 func errorForCaller(tx *vnodes.Tx, err error) error {
 	if err == nil || tx.Caller() == "" || tx.Capability(enduser.Capability) < enduser.MarksErrors {
