@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -70,6 +71,27 @@ func TestStartThatDoesNotFit(t *testing.T) {
 		if members := rc.at(n1).members(); len(members) != 3 || members["fresh"].ID == members["n2"].ID {
 			t.Errorf("under another name it is a new member: %+v", members)
 		}
+	})
+}
+
+// Programs that write by themselves hold records soon after their start, so neither node can join the other as it is.
+func TestRefusedJoinOfANodeWithRecordsPrintsWhatWorks(t *testing.T) {
+	simulate(t, 1, node.Config{}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		n1, n2 := c.Node(0), c.Join(testcluster.Alone)
+		c.PutAt(n1, "k", "v")
+		c.PutAt(n2, "k", "v2")
+		_, body := c.Request(n2, "POST", "/v1/cluster/join", `{"seed":"`+n1.Info().Addr+`","commit":true}`)
+		var refusal struct{ Detail string }
+		c.Must(json.Unmarshal([]byte(body), &refusal))
+		c.Must(testcluster.Mentions(refusal.Detail, `"discard":true`, "--join "+n1.Info().Addr))
+		_, command, found := strings.Cut(refusal.Detail, "run: ringcore ")
+		if !found {
+			t.Fatalf("it recommends no command: %s", refusal.Detail)
+		}
+		command, _, _ = strings.Cut(command, ";")
+		rc.ok(strings.Fields(command)...) // rc's own endpoint is n1
+		c.Settle()
+		c.WantGet("k", "v", n1, n2)
 	})
 }
 

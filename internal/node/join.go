@@ -107,8 +107,7 @@ func (n *Node) intendJoin(intent *joinIntent) error {
 	case err != nil:
 		err = wire.Errorf(wire.Refused, "this node cannot tell whether it holds data: %v", err)
 	case held > 0 && !intent.Discard:
-		err = wire.Errorf(wire.Refused, "this node holds %d records, which would be lost, since no other node has them: let the other node "+
-			"join this one, or join with an empty node. If you have a backup of them, or do not need them, pass --discard", held)
+		err = n.refuseToLose(held, intent)
 	default:
 		n.id.Join = intent
 		if err = n.dir.save(n.id); err != nil {
@@ -120,6 +119,23 @@ func (n *Node) intendJoin(intent *joinIntent) error {
 		n.joining.Store(false)
 	}
 	return err
+}
+
+// refuseToLose refuses a join that would delete records. Its advice must also work if the seed holds records too.
+func (n *Node) refuseToLose(held int64, intent *joinIntent) error {
+	seed := intent.Seeds[0]
+	discard := "call Join again with discard"
+	if n.cfg.HTTPAddr != off {
+		flags := " --discard --commit"
+		if intent.Staged {
+			flags = " --discard"
+		}
+		discard = `repeat the request with "discard":true, or run: ringcore cluster join ` + seed + flags + n.endpoint()
+	}
+	return wire.Errorf(wire.Refused, "this node holds %d records, which the join would delete, and no other node has them. "+
+		"To join and lose them, %s; to keep them, first make a backup, and restore it with --merge after the join. "+
+		"A WhileLeading or a schedule writes soon after a node starts, so start further nodes with --join %s",
+		held, discard, seed)
 }
 
 // resumeJoin goes on with a join that was begun, or that --join asks for, until
