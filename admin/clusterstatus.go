@@ -48,7 +48,7 @@ type StatusView struct {
 
 	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, have ended a process or overload a partition, and each Lead that fails
 
-	Workers map[string]int `json:"workers,omitempty"` // those seen in the last minute, by service; 0 if tasks wait for one and there is none
+	Workers map[string]int `json:"workers,omitempty"` // those seen in the last minute, by service; 0 if it has remote tasks and no worker
 
 	Clock *ClockView `json:"clock,omitempty"` // older nodes leave it out
 

@@ -224,13 +224,13 @@ groups:
           summary: "The latest due time of the schedule {{ $labels.schedule }} in service {{ $labels.service }} has no completed run"
           description: ringcore cluster status names the cause. See docs/operate/playbooks.md#a-schedule-is-behind.
       - alert: RingcoreQueueGrows
-        expr: >-
+        expr: >- # with unless, it also fires if nothing is known of the earlier moment
           (max by (job, service, kind, method) (label_replace(ringcore_deferred_oldest_seconds, "service", "$1", "exported_service", "(.+)")) > 120
-          and sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting, "service", "$1", "exported_service", "(.+)"))
-          > sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting offset 2m, "service", "$1", "exported_service", "(.+)"))
+          unless sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting, "service", "$1", "exported_service", "(.+)"))
+          <= sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting offset 2m, "service", "$1", "exported_service", "(.+)"))
           or max by (job, service, kind, method) (label_replace(ringcore_deferred_oldest_seconds, "service", "$1", "exported_service", "(.+)")) > 900
-          and sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting, "service", "$1", "exported_service", "(.+)"))
-          > sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting offset 15m, "service", "$1", "exported_service", "(.+)")))
+          unless sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting, "service", "$1", "exported_service", "(.+)"))
+          <= sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting offset 15m, "service", "$1", "exported_service", "(.+)")))
           unless on (job, service) label_replace(ringcore_calls_paused, "service", "$1", "exported_service", "(.+)") == 1
         for: 3m
         labels: {severity: warning}

@@ -16,6 +16,7 @@ spec: # the autoscaler sets the replicas
       labels: {app.kubernetes.io/name: ringcore-worker, ringcore-client: "true"}
     spec:
       # Keep this at least 20 s above --grace, so that a worker can report the tries that it has not finished.
+      # A scale-down also ends busy pods, so --grace should outlast the longest try.
       terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
@@ -53,9 +54,10 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: http://prometheus:9090
-        # The tasks that wait, plus those that run: the first number alone is 0 while the workers just keep up. Tasks with a
-        # queue are left out, since a new worker would not take them. If another service has a task of the same name, also
-        # select the label service, which some Prometheus setups rename to exported_service.
+        # The tasks that wait, plus those that run: the first number alone is 0 while the workers just keep up. The task
+        # compress is left out, since it names a queue, and a new worker would not take it. If another service has a task of the
+        # same name, also select the label service, which some Prometheus setups rename to exported_service.
         query: >-
-          sum(ringcore_deferred_waiting{kind="task",method="render"}) + sum(ringcore_tasks_running{method="render"})
+          sum(ringcore_deferred_waiting{kind="task",method="render"} or ringcore_tasks_running{method="render"})
         threshold: "8" # a worker's --slots
+        ignoreNullValues: "false" # while no node is scraped, keep the workers: KEDA would take the empty result for 0

@@ -133,6 +133,17 @@ tests:
         expr: count by (alertname, method) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="RingcoreQueueGrows", method="pack"}', value: 1}
+  # Prometheus has no earlier value of an old queue that grows.
+  - interval: 1m
+    input_series:
+      - *member
+      - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="pack"}', values: 1000+100x5}
+      - {series: 'ringcore_deferred_oldest_seconds{instance="n1", service="orders", kind="task", method="pack"}', values: 3600+60x5}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: count by (alertname, method) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreQueueGrows", method="pack"}', value: 1}
   # Two nodes name the dead one in one alert.
   - interval: 1m
     input_series:

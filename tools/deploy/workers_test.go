@@ -22,7 +22,7 @@ type scaledObject struct {
 		MinReplicaCount, MaxReplicaCount int
 		Triggers                         []struct {
 			Type     string
-			Metadata struct{ ServerAddress, Query, Threshold string }
+			Metadata struct{ ServerAddress, Query, Threshold, IgnoreNullValues string }
 		}
 	}
 }
@@ -73,9 +73,13 @@ func TestKubernetesWorkers(t *testing.T) {
 	if threshold := scaler.Spec.Triggers[0].Metadata.Threshold; threshold != flags["slots"] {
 		t.Errorf("the autoscaler counts %s tasks for a worker with %s slots", threshold, flags["slots"])
 	}
+	if scaler.Spec.Triggers[0].Metadata.IgnoreNullValues != "false" {
+		t.Error("the autoscaler ends workers while Prometheus reaches no node")
+	}
 }
 
-// A backlog of 30 is worked off by 16 slots. Then the workers just keep up, and then they are idle.
+// A backlog of 30 is worked off by 16 slots. Then the workers just keep up, and then they are idle. In the second test,
+// nodes of release 9 have only one of the gauges, and then none is scraped.
 const demandTest = `
 tests:
   - interval: 1m
@@ -89,6 +93,14 @@ tests:
       - {expr: %[1]q, eval_time: 0m, exp_samples: [{value: 46}]}
       - {expr: %[1]q, eval_time: 1m, exp_samples: [{value: 15}]}
       - {expr: %[1]q, eval_time: 2m, exp_samples: [{value: 0}]}
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_tasks_running{instance="n1",service="reports",method="render"}', values: 6 stale}
+      - {series: 'ringcore_deferred_waiting{instance="n1",service="reports",kind="task",method="render"}', values: _ 4 stale}
+    promql_expr_test:
+      - {expr: %[1]q, eval_time: 0m, exp_samples: [{value: 6}]}
+      - {expr: %[1]q, eval_time: 1m, exp_samples: [{value: 4}]}
+      - {expr: %[1]q, eval_time: 2m, exp_samples: []}
 `
 
 // TestAutoscalerQuery has Prometheus evaluate the manifest's query.

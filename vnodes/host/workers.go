@@ -37,6 +37,18 @@ func (m *Manager) IsRemote(service string, c *DeferredCall) bool {
 	return err == nil && policy.Remote
 }
 
+// RemoteTasks returns the tasks that this node's release lists as Remote.
+func (m *Manager) RemoteTasks() (all []exchange.Kind) {
+	for _, svc := range m.env.Services {
+		for _, policy := range svc.TaskPolicies() {
+			if policy.Remote {
+				all = append(all, exchange.Kind{Service: svc.Name, Task: policy.Name})
+			}
+		}
+	}
+	return all
+}
+
 // AdoptTry starts a stand-in for the try of a worker, if this node leads its partition. It does not block.
 func (m *Manager) AdoptTry(claim exchange.Claim) { m.deferred.AdoptTry(claim) }
 

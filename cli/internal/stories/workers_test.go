@@ -3,6 +3,7 @@ package stories
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -17,16 +18,16 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// sumOf adds up a series over all nodes.
+// sumOf adds up a series over all nodes. It is NaN if a node lacks the series.
 func (s *site) sumOf(series string) (sum float64) {
 	for _, n := range s.Nodes() {
 		_, metrics := s.Request(n, "GET", "/metrics", "")
+		value := math.NaN()
 		if _, rest, found := strings.Cut(metrics, "\n"+series+" "); found {
-			var value float64
 			_, err := fmt.Sscan(rest, &value)
 			s.Must(err)
-			sum += value
 		}
+		sum += value
 	}
 	return sum
 }
@@ -53,7 +54,7 @@ func TestOperatorsSeeWorkersAndTheTasksThatLackOne(t *testing.T) {
 	media := workflow.Service("media", encode.Remote(), clip.By(func(w *workflow.Run, queue string) (none, error) {
 		return workflow.Do(w, encode.Queue(queue), none{}).Wait()
 	}))
-	cfg := node.Config{Partitions: 8, Storage: "memory", Services: []ringcore.Service{media}}
+	cfg := node.Config{Partitions: 8, Services: []ringcore.Service{media}}
 	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		s := &site{Cluster: c, t: t, endpoint: c.Node(0).Info().HTTPAddr, cfg: cfg}
 		finish := make(chan none)
@@ -65,6 +66,7 @@ func TestOperatorsSeeWorkersAndTheTasksThatLackOne(t *testing.T) {
 			}
 			return none{}, ctx.Err()
 		})
+		s.wantGauges(0, 0, 0)
 		s.ok("service workers media", "no worker has asked")
 		s.exits(base.ExitFailed, "service workers medai", "medai")
 		for i := range 5 {
@@ -90,6 +92,10 @@ func TestOperatorsSeeWorkersAndTheTasksThatLackOne(t *testing.T) {
 		s.Must(testcluster.Mentions(listed, " encode - 2 2 ", "SINCE encode oslo 1 "))
 
 		simworker.Start(c, worker.Config{Name: "north", Slots: 8, Queues: []string{"oslo"}}, function)
+		s.wantGauges(0, 6, 2)
+		for _, n := range c.Nodes() {
+			c.Restart(n)
+		}
 		s.wantGauges(0, 6, 2)
 		s.ok("workflow show media far", "runs on worker north")
 		s.ok("service workers media -o json", `"name": "north"`, `"unserved": []`)

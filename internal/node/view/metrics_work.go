@@ -9,6 +9,10 @@ import (
 
 // workMetrics returns the metrics of deferred calls by method, and of runs.
 func (c *Cluster) workMetrics() (all []admin.Metric) {
+	remote := c.Vnodes.RemoteTasks()
+	for _, k := range remote { // an autoscaler needs their series from the start, also while they are 0
+		c.Tally.Method(k.Service, "task", []byte(k.Task))
+	}
 	work := c.Tally.Report()
 	for _, m := range work.Methods {
 		all = append(all, deferredMethodMetrics(m)...)
@@ -23,7 +27,7 @@ func (c *Cluster) workMetrics() (all []admin.Metric) {
 		m.Labels = map[string]string{"service": svc.Name}
 		all = append(all, m)
 	}
-	all = append(all, c.ownRemote().metrics()...)
+	all = append(all, c.ownRemote().metrics(remote)...)
 	return append(all, runMetrics(c.Tally.Runs())...)
 }
 

@@ -122,7 +122,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	s.Live = all.availability(waits)
 	all.addDeferred(&s)
 	remote := sumRemote(nodes)
-	s.Workers = remote.workerCounts()
+	s.Workers = remote.workerCounts(c.Vnodes.RemoteTasks()...)
 	s.Warn(byText(
 		warningsOf("leader_zones", wholeCluster, leaderzones.Warnings(st, nil, s.LeaderZones)),
 		serviceWarnings(nodes),

@@ -87,8 +87,8 @@ func (r remoteReport) workerViews(now time.Time) (all []admin.WorkerView) {
 // workerID names a worker in its service.
 type workerID struct{ service, name string }
 
-// workerCounts returns the number of workers by service. A service whose tasks wait for its first worker has 0.
-func (r remoteReport) workerCounts() map[string]int {
+// workerCounts returns the number of workers by service. A service has 0 if it declares remote tasks, or if some wait.
+func (r remoteReport) workerCounts(declared ...exchange.Kind) map[string]int {
 	seen := make(map[workerID]bool)
 	for _, w := range r.Workers {
 		seen[workerID{w.Service, w.Name}] = true
@@ -99,6 +99,9 @@ func (r remoteReport) workerCounts() map[string]int {
 		}
 	}
 	counts := make(map[string]int)
+	for _, k := range declared {
+		counts[k.Service] = 0
+	}
 	for _, u := range r.Unserved {
 		counts[u.Service] = 0
 	}
@@ -192,17 +195,17 @@ func unservedWarning(task remoteTask, queues []exchange.Unserved, admitted bool)
 		task.service, task.name, oldest.Round(time.Second), strings.Join(waiting, ", "), advice)
 }
 
-// metrics counts the tries on workers by task. A task that is asked for or waits has a series even if none of its tries
-// runs, so that a sum with ringcore_deferred_waiting has a value.
-func (r remoteReport) metrics() (all []admin.Metric) {
+// metrics counts the tries on workers by task. Each declared task has a series even if none of its tries runs. So has one that
+// a worker asks for, since the other nodes may have a later release.
+func (r remoteReport) metrics(declared []exchange.Kind) (all []admin.Metric) {
 	running := make(map[remoteTask]int)
+	for _, k := range declared {
+		running[remoteTask{k.Service, k.Task}] = 0
+	}
 	for _, w := range r.Workers {
 		for _, task := range w.Tasks {
 			running[remoteTask{w.Service, task}] = 0
 		}
-	}
-	for _, u := range r.Unserved {
-		running[remoteTask{u.Service, u.Task}] = 0
 	}
 	for _, t := range r.Running {
 		running[remoteTask{t.Service, t.Task}] += t.Tries
