@@ -2,8 +2,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli"
@@ -26,12 +28,8 @@ func service(onAnnounce func(context.Context, typed.Run, Report) (struct{}, erro
 		tasks.Render.Remote().Allow(), tasks.Compress.Remote().Allow(), countWords.Remote().Allow())
 }
 
-func onPublish(w *workflow.Run, text string) (r Report, _ error) {
-	file, err := workflow.Do(w, tasks.Render, text).Wait() // on any worker
-	if err != nil {
-		return r, err
-	}
-	r.Bytes, err = workflow.Do(w, tasks.Compress.Queue(file.Host), file).Wait() // on the machine that has the file
+func onPublish(w *workflow.Run, text string) (r Report, err error) {
+	r.Bytes, err = compressedSize(w, text)
 	if err != nil {
 		return r, err
 	}
@@ -44,6 +42,38 @@ func onPublish(w *workflow.Run, text string) (r Report, _ error) {
 		return r, nil // a missing announcement is better than two
 	}
 	return r, err
+}
+
+const (
+	hostPatience = 5 * time.Minute // for a worker to get round to its file
+	mostRenders  = 10
+)
+
+var errHostGone = errors.New("the worker that has the file has not compressed it in time")
+
+// compressedSize renders a file and compresses it. A pod takes its files and its queue with it when it is replaced, so the run
+// then begins again on another worker.
+func compressedSize(w *workflow.Run, text string) (size int, err error) {
+	for range mostRenders {
+		size, err = renderAndCompress(w, text)
+		if !errors.Is(err, errHostGone) && !errors.Is(err, tasks.ErrNoFile) {
+			break
+		}
+	}
+	return size, err
+}
+
+func renderAndCompress(w *workflow.Run, text string) (int, error) {
+	file, err := workflow.Do(w, tasks.Render, text).Wait() // on any worker
+	if err != nil {
+		return 0, err
+	}
+	compress := workflow.Do(w, tasks.Compress.Queue(file.Host), file) // on the machine that has the file
+	if first, err := w.First(compress, w.After(hostPatience)); err != nil || first != compress {
+		compress.Cancel()
+		return 0, cmp.Or(err, errHostGone)
+	}
+	return compress.Wait()
 }
 
 // logReport stands for a call of a system that takes no idempotency key, such as a mail server.

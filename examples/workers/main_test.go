@@ -29,7 +29,7 @@ func config(announced *atomic.Int64) ringcore.Config {
 
 func published(t *testing.T, on typed.Caller, text string) Report {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	if err := publish.Start(ctx, on, "hamlet", text); err != nil {
 		t.Fatal(err)
@@ -68,6 +68,23 @@ func TestReportIsAnnouncedAtMostOnceWhereverANodeOrWorkerDies(t *testing.T) {
 		report := published(t, typed.Client(c.Client(client.Config{})), "to be or not to be")
 		if report != (Report{Words: 6, Bytes: 40}) || announced.Load() > 1 {
 			t.Errorf("%+v was announced %d times", report, announced.Load())
+		}
+	})
+}
+
+func TestRunOutlivesTheWorkerThatHasItsFile(t *testing.T) {
+	var announced atomic.Int64
+	ringcoretest.Simulate(t, 1, config(&announced), func(t *testing.T, c *ringcoretest.Cluster) {
+		// The old pod renders the file, and is replaced before it has compressed it.
+		old := c.Worker(worker.Config{}, fakes(t, "old")[0])
+		if err := publish.Start(t.Context(), c.Node(0), "hamlet", "to be"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		old.Stop()
+		c.Worker(worker.Config{Queues: []string{"new"}}, fakes(t, "new")...)
+		if report := published(t, c.Node(0), "to be"); report != (Report{Words: 2, Bytes: 40}) {
+			t.Errorf("the report is %+v", report)
 		}
 	})
 }

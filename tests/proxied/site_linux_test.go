@@ -1,6 +1,7 @@
 package proxied
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -18,8 +19,8 @@ import (
 
 const nodeCount = 3
 
-// nginxConfig has the settings that docs/services/workers.md asks for, and ends whatever is idle for 30 s.
-const nginxConfig = `
+// nginxHead keeps nginx in the foreground, and its files in the test's folder.
+const nginxHead = `
 daemon off;
 master_process off;
 pid nginx.pid;
@@ -31,6 +32,14 @@ http {
 	fastcgi_temp_path fastcgi;
 	uwsgi_temp_path uwsgi;
 	scgi_temp_path scgi;
+	ssl_protocols TLSv1.3;
+	ssl_certificate certs/node.crt;
+	ssl_certificate_key certs/node.key;
+	proxy_ssl_protocols TLSv1.3;
+`
+
+// nginxConfig has the settings that docs/services/workers.md asks for, and ends whatever is idle for 30 s.
+const nginxConfig = nginxHead + `
 	upstream nodes {
 		server HOST:7402 max_fails=0;
 		server HOST:7412 max_fails=0;
@@ -40,16 +49,12 @@ http {
 	}
 	server {
 		listen HOST:7443 ssl;
-		ssl_protocols TLSv1.3;
-		ssl_certificate certs/node.crt;
-		ssl_certificate_key certs/node.key;
 		client_max_body_size 4m;
 		keepalive_timeout 30s;
 		location / {
 			proxy_pass https://nodes;
 			proxy_ssl_verify on;
 			proxy_ssl_trusted_certificate certs/ca.crt;
-			proxy_ssl_protocols TLSv1.3;
 			proxy_http_version 1.1;
 			proxy_set_header Connection "";
 			proxy_read_timeout 30s;
@@ -65,20 +70,30 @@ type site struct {
 	host  string // an address of loopback that only this test uses, so that its ports can be fixed
 	token string // of the role worker
 	nodes [nodeCount]*launch.Process
+	release
 }
 
-func newSite(t *testing.T) *site {
-	nginx, err := exec.LookPath("nginx")
-	if err != nil {
-		nginx = "/usr/sbin/nginx"
-	}
-	for _, program := range []string{nginx, "python3"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("there is no %s", filepath.Base(program))
+// release says which programs are those of another release.
+type release struct {
+	programs map[string]string // by role, the test's binary of that release
+	example  string            // its folder with worker.py
+}
+
+// installed returns the path of a program, and skips the test if there is none.
+func installed(t *testing.T, program string) string {
+	for _, name := range []string{program, "/usr/sbin/" + program} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
 		}
 	}
+	t.Skipf("there is no %s", program)
+	return ""
+}
+
+// newSite starts three nodes.
+func newSite(t *testing.T, other release) *site {
 	pid := os.Getpid()
-	s := &site{t: t, dir: t.TempDir(), host: net.IPv4(127, byte(64+pid>>16), byte(pid>>8), byte(pid)).String()}
+	s := &site{t: t, dir: t.TempDir(), release: other, host: net.IPv4(127, byte(64+pid>>16), byte(pid>>8), byte(pid)).String()}
 	s.ringcore("certs", "init")
 	s.ringcore("certs", "node", s.host, "nodes")
 	s.write("trust/ca.crt", s.read("certs/ca.crt"))
@@ -91,9 +106,12 @@ func newSite(t *testing.T) *site {
 		s.token, err = s.tryRingcore("user", "add", "workers", "--role", "worker", "--service", "jobs")
 		return err
 	})
-	s.write("nginx.conf", strings.ReplaceAll(nginxConfig, "HOST", s.host))
-	s.start("nginx", exec.Command(nginx, "-p", s.dir, "-e", "nginx.log", "-c", "nginx.conf"))
 	return s
+}
+
+func (s *site) startNginx(config string) *launch.Process {
+	s.write("nginx.conf", strings.ReplaceAll(config, "HOST", s.host))
+	return s.start("nginx", exec.Command(installed(s.t, "nginx"), "-p", s.dir, "-e", "nginx.log", "-c", "nginx.conf"))
 }
 
 func (s *site) must(err error) {
@@ -135,7 +153,7 @@ func (s *site) until(what string, ok func() error) {
 func (s *site) child(role string, args ...string) *exec.Cmd {
 	self, err := os.Executable()
 	s.must(err)
-	cmd := exec.Command(self, args...)
+	cmd := exec.Command(cmp.Or(s.programs[role], self), args...)
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), childEnv+"="+role)
 	return cmd
@@ -225,10 +243,8 @@ func (s *site) startGoWorker(queue string) *launch.Process {
 	return s.start("the worker "+queue, cmd)
 }
 
-func (s *site) startPythonWorker() *launch.Process {
-	example, err := filepath.Abs("../../examples/workers")
+func (s *site) startPythonWorker(endpoint string) *launch.Process {
+	example, err := filepath.Abs(cmp.Or(s.example, "../../examples/workers"))
 	s.must(err)
-	cmd := exec.Command("python3", "-B", "-c", pythonWorker, s.proxy())
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+example, "SSL_CERT_FILE=trust/ca.crt", "RINGCORE_TOKEN="+s.token, "no_proxy=*")
-	return s.start("the Python worker", cmd)
+	return s.start("the Python worker", foreignWorker(example, endpoint, s.token))
 }

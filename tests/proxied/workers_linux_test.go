@@ -24,7 +24,8 @@ func TestWorkersBehindNginx(t *testing.T) {
 	if testenv.Soaking() {
 		length = testenv.Length(t, time.Minute)
 	}
-	s := newStory(t)
+	s := newStory(t, release{})
+	s.startWorkers()
 	s.deployUnderRunningTries(length)
 	s.loseWorkers()
 
@@ -50,16 +51,23 @@ type story struct {
 	starts       map[string]int // how often each job must have started
 }
 
-func newStory(t *testing.T) *story {
-	s := &story{site: newSite(t), starts: make(map[string]int)}
+func newStory(t *testing.T, other release) *story {
+	installed(t, "nginx")
+	installed(t, "python3")
+	s := &story{site: newSite(t, other), starts: make(map[string]int)}
 	secure, err := client.LoadTLS(filepath.Join(s.dir, "certs"))
 	s.must(err)
 	c, err := client.Open(t.Context(), client.Config{Addrs: []string{s.addr(0), s.addr(1), s.addr(2)}, TLS: secure, Timeout: time.Minute})
 	s.must(err)
 	t.Cleanup(func() { s.must(c.Close()) })
 	s.on = typed.Client(c)
-	s.a, s.b, s.python = s.startGoWorker("a"), s.startGoWorker("b"), s.startPythonWorker()
 	return s
+}
+
+func (s *story) startWorkers() (nginx *launch.Process) {
+	nginx = s.startNginx(nginxConfig)
+	s.a, s.b, s.python = s.startGoWorker("a"), s.startGoWorker("b"), s.startPythonWorker(s.proxy())
+	return nginx
 }
 
 func (s *story) deployUnderRunningTries(length time.Duration) {
@@ -118,11 +126,17 @@ func (s *story) loseWorkers() {
 // begin starts a run for each job, and waits until all their tries have begun.
 func (s *story) begin(jobs ...job) {
 	s.t.Helper()
+	s.order(jobs...)
+	s.until("the tries have begun", s.checkStarts)
+}
+
+// order starts a run for each job.
+func (s *story) order(jobs ...job) {
+	s.t.Helper()
 	for _, j := range jobs {
 		s.must(runJob.Start(s.t.Context(), s.on, j.Name, j))
 		s.starts[j.Name] = 1
 	}
-	s.until("the tries have begun", s.checkStarts)
 }
 
 func (s *story) checkStarts() error {

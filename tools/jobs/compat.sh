@@ -2,14 +2,14 @@
 # make compat: what was written for a release, or stored by it, works with this commit. Lines that begin with "#>" end
 # the list of jobs.
 #>
-#> All but tests run once for each release; FROM=<commit> picks one. All but tests, loads and upgrade need python3.
+#> All but tests and workers run once for each release; FROM=<commit> picks one. All but tests, loads and upgrade need python3.
 # shellcheck source=tools/jobs/common.sh
 . "$(dirname "$0")/common.sh"
 [ -z "${FROM:-}" ] || releases=("$FROM")
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api tests cli data redis services workflows fields jobs schedules loads upgrade; do
+	for name in api tests cli data redis services workflows fields jobs schedules loads workers upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -59,6 +59,15 @@ job-loads() { ## no caller fares clearly worse under load than with releases 6 a
 	local all=" ${releases[*]}"
 	# shellcheck disable=SC2086 # a list
 	tools/compat/loads/run ${FROM:-50c76de ${all##* 50c76de}}
+}
+
+job-workers() { ## real workers of the newest release serve today's nodes, and today's workers serve its nodes; needs Linux and nginx
+	local release=${releases[${#releases[@]} - 1]}
+	checkout "$release" || return 0
+	[ -d "$work/$release/tests/proxied" ] || { echo "$release has no workers" && return 0; }
+	"$GO" test -C "$work/$release" -vet=off -trimpath -c -o "$RINGCORE_TEST_PROGRAMS/released-proxied" ./tests/proxied
+	ln -s "$work/$release/examples/workers" "$RINGCORE_TEST_PROGRAMS/released-example"
+	tests 'TestWorkers(Of|Serve)TheLastRelease' ./tests/proxied
 }
 
 job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load; the same with crashes and moved directories

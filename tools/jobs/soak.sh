@@ -164,6 +164,16 @@ job-workers() { ## real processes behind nginx: workers' tries start once throug
 	tests TestWorkersBehindNginx ./tests/proxied
 }
 
+job-routes() { ## real workers behind nginx and haproxy: nodes freeze, an upstream answers 400, the token changes, the link is cut; Prometheus reads the autoscaler's query; needs Linux and 7 minutes
+	local program
+	export PATH=$PATH:/usr/sbin
+	for program in nginx haproxy prometheus python3; do
+		command -v $program >/dev/null || { echo "install $program" >&2 && exit 1; }
+	done
+	"$GO" test -vet=off -c -o "$work/test" ./tests/proxied
+	(cd tests/proxied && on-loopback "$work/test" -test.v -test.timeout 0 -test.run '^TestWorkersOutlastTheirRoute$')
+}
+
 job-forever() { ## the manual's programs wait out outages of 15 minutes and three days; then real processes, for LENGTH=15m; needs Linux
 	tools/forever/build.sh "$work/forever"
 	"$work/forever" -test.v -test.run Simulated

@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"html"
+	"io/fs"
 	"log"
 	"os"
 	"os/signal"
@@ -53,13 +54,7 @@ func run() error {
 }
 
 func addCredentials(cfg *worker.Config) error {
-	if *tokenFile != "" {
-		token, err := os.ReadFile(*tokenFile)
-		if err != nil {
-			return err
-		}
-		cfg.Token = strings.TrimSpace(string(token))
-	}
+	cfg.TokenFile = *tokenFile
 	if *caFile == "" {
 		return nil
 	}
@@ -89,6 +84,9 @@ func (d disk) render(_ context.Context, _ typed.Run, text string) (tasks.File, e
 // compress leaves the file, since a try may be repeated.
 func compress(_ context.Context, _ typed.Run, file tasks.File) (int, error) {
 	page, err := os.ReadFile(file.Path)
+	if errors.Is(err, fs.ErrNotExist) { // this pod has only the name of the one that wrote it
+		return 0, tasks.ErrNoFile
+	}
 	if err != nil {
 		return 0, err
 	}
