@@ -53,7 +53,8 @@ func newClient(cfg *Config, log *slog.Logger) (*client, error) {
 			return nil, fmt.Errorf("the Config's endpoint number %d is no URL of a node: write it as http://HOST:PORT or https://HOST:PORT", len(c.endpoints)+1)
 		}
 		if hasToken && u.Scheme == "http" {
-			log.Warn("the token goes over plain HTTP, where the network and any HTTP_PROXY can read it: use an https:// endpoint", "endpoint", endpoint)
+			log.Warn("the token goes over plain HTTP, where the network and any HTTP_PROXY can read it: use an https:// endpoint",
+				"endpoint", endpoint)
 		}
 		c.endpoints = append(c.endpoints, strings.TrimRight(endpoint, "/"))
 	}

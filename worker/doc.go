@@ -16,5 +16,7 @@
 // the worker for 20 seconds (about 10 under a Limit.AtOnce), so that it stops before the nodes start another try. As on a
 // node, a function runs at least once, and may run more often, unless the task sets AtMostOnce.
 //
+// Only a node's verdict ends a try. After any other answer, such as a proxy's error, the worker sends its request again.
+//
 // In a test, start a worker with ringcoretest.Cluster.Worker.
 package worker

@@ -232,7 +232,8 @@ func (p *poller) pauseAfter(ctx context.Context, failure error) error {
 		}
 	case onToken:
 		if refused := o.noteRefusal(); refused >= refusalTime && p.w.running() == 0 {
-			return fmt.Errorf("for %v, %w. Give the worker the current token of a user with the role worker", refused.Round(time.Second), failure)
+			return fmt.Errorf("for %v, %w. Give the worker the current token of a user with the role worker",
+				refused.Round(time.Second), failure)
 		}
 	}
 	if o.began.IsZero() {

@@ -92,7 +92,8 @@ func refusalOf(endpoint string, response *http.Response, text, sent []byte, cred
 	var p problem
 	if json.Unmarshal(text, &p) != nil || !strings.HasPrefix(p.Type, problemPrefix) {
 		said := cmp.Or(string(bytes.Join(bytes.Fields(text), []byte(" "))), http.StatusText(status))
-		return &refusalError{onRoute, fmt.Sprintf("at %s, something that is no node, such as a proxy, has answered %d: %.200q", endpoint, status, said)}
+		return &refusalError{onRoute, fmt.Sprintf("at %s, something that is no node, such as a proxy, has answered %d: %.200q",
+			endpoint, status, said)}
 	}
 	refusal := &refusalError{p.blame(sent), fmt.Sprintf("%s has answered %d: %s", endpoint, status, p.Detail)}
 	if refusal.blame == onToken {

@@ -80,7 +80,7 @@ func (t *try) functionContext() (context.Context, context.CancelFunc) {
 	return ctx, func() {}
 }
 
-// supervise reports until the outcome is delivered, or until the function hangs and the try no longer counts.
+// supervise reports until the outcome is delivered, or until a function that hangs is no longer worth waiting for.
 //
 // The reports go on beside the outcome, which may be large and slow, or may not get past a proxy. Their verdict done does not
 // drop a success: it also answers a try that was given up during an outage, whose success may still count.
@@ -96,10 +96,12 @@ func (t *try) supervise(leaseEnd time.Time, outcome <-chan *work.Report, hangs <
 	var last *work.Report
 	select {
 	case last = <-outcome:
-	case <-counts.Done():
+	case <-hangs:
 		select {
 		case last = <-outcome:
-		case <-hangs:
+		case <-counts.Done():
+			return
+		case <-t.w.failed:
 			return
 		}
 	}

@@ -95,6 +95,10 @@ func Run(ctx context.Context, cfg Config, methods ...typed.Method) error {
 	pollers.Wait()
 	failure := cmp.Or(failures...)
 	grace := w.cfg.Grace
+	if failure != nil {
+		w.log.Error("the worker gives up, and takes no more tries", "err", failure)
+		close(w.failed)
+	}
 	if failure != nil && w.running() == 0 { // it would only wait for reports that the nodes refuse
 		grace = 0
 	}
@@ -115,6 +119,7 @@ type worker struct {
 	process   context.Context // of requests. It ends when Run returns
 	functions context.Context // ends after the grace
 	interrupt context.CancelCauseFunc
+	failed    chan struct{} // is closed once Run is to return an error
 
 	tries sync.WaitGroup // counts tries until their outcomes are reported
 }
@@ -129,7 +134,7 @@ func newWorker(cfg Config, methods []typed.Method) (*worker, error) {
 		host, _ := os.Hostname() // any name will do
 		cfg.Name = fmt.Sprintf("%s-%d", cmp.Or(host, "worker"), os.Getpid())
 	}
-	w := &worker{cfg: cfg, tasks: typed.Methods(slices.Clone(methods)).Remotely()}
+	w := &worker{cfg: cfg, tasks: typed.Methods(slices.Clone(methods)).Remotely(), failed: make(chan struct{})}
 	w.log = cmp.Or(cfg.Logger, slog.Default()).With("worker", cfg.Name)
 	names, err := w.tasks.Functions()
 	if err != nil {
@@ -195,7 +200,8 @@ func (w *worker) stop(grace time.Duration) error {
 	}
 	left += w.hanging()
 	if left > 0 {
-		return fmt.Errorf("%d functions have not returned %v after they were cancelled: have them return when their context ends", left, returnTime)
+		return fmt.Errorf("%d functions have not returned %v after they were cancelled: "+
+			"have them return when their context ends", left, returnTime)
 	}
 	if !ended {
 		w.log.Warn("stopped before the nodes had all outcomes: those tries will fail, and be repeated as their Retry says")

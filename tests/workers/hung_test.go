@@ -122,6 +122,33 @@ func TestWorkerEndsOnceHungFunctionsOutnumberItsSlots(t *testing.T) {
 	})
 }
 
+func TestWorkerThatEndsWaitsForSoundTriesAndNotForHungOnes(t *testing.T) {
+	story(t, 1, job{Heartbeat: time.Second, AtMostOnce: true}, func(s *shop) {
+		release := make(chan none)
+		defer close(release)
+		ended := s.runWorker(worker.Config{Slots: 2, Grace: time.Hour}, func(ctx context.Context, run typed.Run, args string) (string, error) {
+			defer s.enter(run)()
+			if args != "sound" {
+				<-release
+			}
+			for range 120 {
+				typed.Beat(ctx, "")
+				if err := sleep(ctx, time.Second/2); err != nil {
+					return "", err
+				}
+			}
+			return args, nil
+		})
+		s.order("sound", order{Args: "sound"})
+		s.awaitRunning(1)
+		for _, key := range []string{"a", "b", "c"} {
+			s.order(key, order{Asked: true}) // the nodes wait long for such a function
+		}
+		s.WantError(s.awaitEnd(ended, 61*time.Second), "3 functions hang")
+		s.want(0, "sound", "ok sound")
+	})
+}
+
 func TestWorkerWithHungFunctionsServesNodesThatDoNotKnowOfThem(t *testing.T) {
 	story(t, 1, job{Timeout: 10 * time.Second}, func(s *shop) {
 		release := make(chan none)
