@@ -79,7 +79,8 @@ func (s *StatusView) handlerCauses() (causes []Cause) {
 	}
 	for _, c := range s.Checks {
 		if c.Name == "lead" && !leadFails[c.Node] {
-			causes = append(causes, Cause{"check", Degraded, c.Node, c.Node + " has just started, and has yet to see its services' Lead work"})
+			about := c.Node + " has just started, and has yet to see its services' Lead work"
+			causes = append(causes, Cause{"check", Degraded, c.Node, about})
 		}
 	}
 	return causes

@@ -112,7 +112,8 @@ func (v *Vnode) retryLead() {
 			return
 		default:
 		}
-		if v.endLeadRetries() {
+		recovered := v.endLeadRetries()
+		if recovered {
 			return
 		}
 	}
@@ -124,5 +125,9 @@ func (v *Vnode) endLeadRetries() bool {
 		return false
 	}
 	v.retriesLead.Store(false)
-	return !v.LastLead().Failed() || v.retriesLead.Swap(true)
+	if !v.LastLead().Failed() {
+		return true
+	}
+	anotherHasBegun := v.retriesLead.Swap(true)
+	return anotherHasBegun
 }
