@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -38,6 +39,7 @@ type hooks struct {
 	takes                  time.Duration
 	leadFails, openedFails atomic.Bool
 	leads                  atomic.Int32
+	led                    sync.Map // by partition
 }
 
 func (h *hooks) vnode() ringcore.Vnode { return h }
@@ -49,7 +51,17 @@ func (h *hooks) Opened(context.Context) error {
 	return nil
 }
 
-func (h *hooks) Lead(context.Context, *ringcore.Tx) error {
+// unledKey returns a key whose partition has had no Lead. A starting node tries one.
+func (h *hooks) unledKey(n *node.Node) int {
+	for key := 0; ; key++ {
+		if _, led := h.led.Load(n.Locate("", fmt.Append(nil, key))); !led {
+			return key
+		}
+	}
+}
+
+func (h *hooks) Lead(_ context.Context, tx *ringcore.Tx) error {
+	h.led.Store(tx.Partition(), nil)
 	h.leads.Add(1)
 	time.Sleep(h.takes)
 	if h.leadFails.Load() {
@@ -77,10 +89,11 @@ func TestLeadThatOutlastsItsCallerRunsOnce(t *testing.T) {
 				awaitReady(t, 5*time.Second, n)
 			}
 			h.leads.Store(0)
+			key := h.unledKey(c.Node(0))
 			failed := 0
 			for range 20 {
 				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-				if err := put(ctx, c.Node(0), 0); err != nil {
+				if err := put(ctx, c.Node(0), key); err != nil {
 					failed++
 				}
 				cancel()
@@ -182,8 +195,8 @@ func elections(c *testcluster.Cluster) (won int64) {
 
 func TestLeadThatFailsEverywhereGoesRoundSlowly(t *testing.T) {
 	var h hooks
+	h.leadFails.Store(true)
 	testcluster.Simulate(t, 3, config(3, h.vnode), func(t *testing.T, c *testcluster.Cluster) {
-		h.leadFails.Store(true)
 		keepCalling := func(d time.Duration) {
 			for began := time.Now(); time.Since(began) < d; {
 				c.WantError(put(t.Context(), c.Node(0), 0), "no index today")
