@@ -225,6 +225,10 @@ func (m remoteTasks) Run(ctx context.Context, run taskcall.Run, service, name st
 	if f.takes.isJSON {
 		if path := f.takes.ignored(args, f.takes.shape.Survey(args).Unknown); path != "" {
 			Logger(ctx).Warn("the task runs without an argument that this worker's release lacks: deploy workers before the nodes set a new field", "argument", path)
+			try, _ := taskcall.TryOf(ctx)
+			if worker, ok := try.(taskcall.OnWorker); ok {
+				worker.Ignoring(path)
+			}
 		}
 	}
 	f.task = func(ctx context.Context, run Run, _ header.Envelope, args []byte) (_ []byte, err error) {

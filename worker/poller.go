@@ -42,10 +42,11 @@ type poller struct {
 	at      cursor
 	slots   *slots
 	open    atomic.Int64 // tries that are still reported on
+	ignored ignored
 
 	lost        []string  // see work.Poll.Lost
 	answered    time.Time // when a poll has last succeeded; zero if none has
-	metRelease9 time.Time // when a node has last refused work.Poll.Hung
+	metRelease9 time.Time // when a node has last refused a field that release 9 lacks
 	notRemote   []string  // the tasks of work.Assignment.NotRemote that have been logged
 	outage      outage
 }
@@ -136,6 +137,7 @@ func (p *poller) request(free int) *work.Poll {
 	poll.Lost = p.lost
 	if time.Since(p.metRelease9) >= logEvery {
 		poll.Hung, _ = p.slots.hanging()
+		poll.Ignored = p.ignored.untold()
 	}
 	return &poll
 }
@@ -157,6 +159,7 @@ func (p *poller) poll(ctx context.Context, free int) error {
 	err := p.w.client.post(ctx, &p.at, timeout, p.service, "poll", poll, &assigned)
 	if err == nil {
 		p.lost = nil
+		p.ignored.noteTold(poll.Ignored)
 		err = ctx.Err()
 	}
 	isOver := func(t work.Try) bool { return time.Since(sent) >= work.Duration(t.LeaseMS) }
@@ -182,7 +185,7 @@ func (p *poller) poll(ctx context.Context, free int) error {
 
 // noteLost learns from a poll that has failed.
 func (p *poller) noteLost(poll *work.Poll, err error) {
-	if blameOf(err) == onNode && strings.Contains(err.Error(), `no field "hung"`) {
+	if blameOf(err) == onNode && strings.Contains(err.Error(), "there is no field") {
 		p.metRelease9 = time.Now()
 	}
 	if poll.Free == 0 || hadNoEffect(err) {

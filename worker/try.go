@@ -30,6 +30,7 @@ var (
 type try struct {
 	*work.Try
 	w       *worker
+	p       *poller
 	service string
 	at      cursor
 	ctx     context.Context // of the function, without its Timeout
@@ -44,11 +45,14 @@ type try struct {
 	number     uint64        // of the last command
 }
 
-var _ taskcall.Try = (*try)(nil)
+var (
+	_ taskcall.Try      = (*try)(nil)
+	_ taskcall.OnWorker = (*try)(nil)
+)
 
 // start runs a try in a slot. polled is when its poll was sent.
 func (p *poller) start(assigned *work.Try, polled time.Time) {
-	t := &try{Try: assigned, w: p.w, service: p.service, commanding: make(chan struct{}, 1)}
+	t := &try{Try: assigned, w: p.w, p: p, service: p.service, commanding: make(chan struct{}, 1)}
 	t.at.Store(p.at.Load())
 	t.ctx, t.cancel = context.WithCancelCause(p.w.functions)
 	ctx, release := t.functionContext()

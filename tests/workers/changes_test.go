@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/internal/testkit/simworker"
@@ -197,4 +198,36 @@ func TestWorkerLogsATaskThatIsNotRemote(t *testing.T) {
 			s.t.Error("the log must name the misspelt task once, and no other")
 		}
 	})
+}
+
+func TestStatusShowsAnArgumentThatAWorkerLacks(t *testing.T) {
+	type price struct {
+		Amount   int
+		Currency string
+	}
+	type oldPrice struct{ Amount int }
+	charge := typed.Task[price, none]{Service: service, Name: "charge"}
+	buy := typed.Command[price, none]{Service: service, Name: "buy"}
+	shops := typed.Service(service, charge.Remote(), buy.By(func(tx *ringcore.Tx, p price) (none, error) { return none{}, charge.Start(tx, p) }))
+	story(t, 3, job{}, func(s *shop) {
+		older := typed.Task[oldPrice, none]{Service: service, Name: "charge"}
+		simworker.Start(s.Cluster, worker.Config{Name: "old"}, older.By(func(_ context.Context, run typed.Run, _ oldPrice) (none, error) {
+			s.enter(run)()
+			return none{}, nil
+		}))
+		pay := func(p price) {
+			testcluster.Eventually(s.t, "the purchase", func() error {
+				_, err := buy.Do(s.t.Context(), s.caller, "k", p)
+				return err
+			})
+			time.Sleep(2 * work.PollTime)
+		}
+		pay(price{Amount: 100})
+		if status := s.status(); strings.Contains(status, "argument_ignored") {
+			s.t.Errorf("an empty argument has raised a warning: %s", status)
+		}
+		pay(price{100, "JPY"})
+		s.Must(testcluster.Mentions(s.status(), "argument_ignored", "Currency", "charge", "old"))
+		s.wantCalls(2)
+	}, testcluster.Services(shops))
 }

@@ -2,12 +2,14 @@ package host
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/work"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
@@ -47,6 +49,13 @@ func (m *Manager) RemoteTasks() (all []exchange.Kind) {
 		}
 	}
 	return all
+}
+
+// WarnOfIgnored raises the warning that a task on a node would, for an argument that its release lacks.
+func (m *Manager) WarnOfIgnored(service, worker, task, argument string) {
+	text := fmt.Sprintf("the task %q ran without the argument %q, which the release of the worker %q does not have: "+
+		"upgrade all workers before the nodes set a new field, and have those stop setting one that was removed", task, argument, worker)
+	m.env.Warnings.Raise(service, nil, vnodes.Warning{Kind: "argument_ignored", Subject: task + "." + argument, Text: text})
 }
 
 // AdoptTry starts a stand-in for the try of a worker, if this node leads its partition. It does not block.

@@ -30,6 +30,8 @@ type Host interface {
 	WakeDeferred()
 	// NotRemote returns those of the tasks that the service does not list as Remote.
 	NotRemote(service string, tasks []string) []string
+	// WarnOfIgnored warns that a worker has run a task without an argument.
+	WarnOfIgnored(service, worker, task, argument string)
 	// AdoptTry has the partition's leader start a stand-in for a claim, if that is this node. It does not block.
 	AdoptTry(Claim)
 	// CheckClaim asks the partition's leader whether a claim still stands.

@@ -58,6 +58,9 @@ func (x *Exchange) Poll(ctx context.Context, service, address string, poll *work
 		return Delivery{}, err
 	}
 	defer x.leave(worker)
+	for task, argument := range poll.Ignored {
+		x.cfg.Host().WarnOfIgnored(service, poll.Worker, task, argument)
+	}
 	var lost []string
 	for _, id := range poll.Lost {
 		lost = append(lost, lostID(service, id))

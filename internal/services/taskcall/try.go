@@ -90,6 +90,12 @@ type OnNode interface {
 	Process() any
 }
 
+// OnWorker is a Try that runs on a worker.
+type OnWorker interface {
+	// Ignoring tells the nodes that the function runs without an argument, because the worker's release lacks it.
+	Ignoring(argument string)
+}
+
 // Skipper is a Try whose node may be told to skip time, in a simulation.
 type Skipper interface{ Skipped() time.Duration }
 

@@ -89,6 +89,11 @@ func (p *Poll) Check() error {
 			return badRequest("hung has %d for %.64q: give a positive count for some of the poll's tasks", n, task)
 		}
 	}
+	for task, argument := range p.Ignored {
+		if CheckName("argument", argument) != nil || !slices.Contains(p.Tasks, task) {
+			return badRequest("ignored has %.64q for %.64q: name an argument in 1 to %d bytes, for some of the poll's tasks", argument, task, MaxName)
+		}
+	}
 	if err := CheckName("worker", p.Worker); err != nil {
 		return err
 	}

@@ -57,7 +57,8 @@ type Poll struct {
 	ID     string   `json:"id,omitempty"`     // random, for lost
 	Lost   []string `json:"lost,omitempty"`   // the ids of earlier polls whose replies it will never use. Their tries start again at no cost
 
-	Hung map[string]int `json:"hung,omitempty"` // by task, the functions that still run 10 s after they were told to stop, for operators
+	Hung    map[string]int    `json:"hung,omitempty"`    // by task, the functions that still run 10 s after they were told to stop, for operators
+	Ignored map[string]string `json:"ignored,omitempty"` // by task, an argument that the worker lacks, and without which a try has run since the last poll
 }
 
 // Assignment answers a poll.
