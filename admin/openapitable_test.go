@@ -209,7 +209,7 @@ func workOperations() []operation {
 			},
 		},
 		{
-			route: reportRoute, body: sends(work.Report{}), needs: []string{"handle"}, replies: gives(work.Ruling{}),
+			route: reportRoute, body: sends(work.Reports{}), needs: []string{"handle"}, replies: gives(work.Rulings{}),
 			about: "Send one every 2 seconds for each running try, and repeat the last until the verdict is done. A try fails after 30 seconds without one. A result has up to 1 MiB.",
 		},
 		{

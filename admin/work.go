@@ -92,6 +92,7 @@ func (a *api) postPoll(w http.ResponseWriter, r *http.Request) {
 	defer end()
 	delivery, err := x.Poll(ctx, serviceOf(r), r.RemoteAddr, &poll)
 	assigned := work.Assignment{Tries: append([]work.Try{}, delivery.Tries...), NotRemote: x.NotRemote(serviceOf(r), poll.Tasks)}
+	assigned.SharesReports = true
 	if err == nil && len(assigned.Tries)+len(assigned.NotRemote) == 0 {
 		w.WriteHeader(http.StatusNoContent)
 		return
@@ -146,9 +147,15 @@ func (all *streamSet) beginPoll(r *http.Request) (ctx context.Context, end func(
 }
 
 func (a *api) postReport(w http.ResponseWriter, r *http.Request) {
-	var report work.Report
-	if x, ok := a.readWork(w, r, reportRoute, &report); ok {
-		ruling, err := x.Report(r.Context(), serviceOf(r), &report)
+	var sent work.Reports
+	x, ok := a.readWork(w, r, reportRoute, &sent)
+	switch {
+	case !ok:
+	case sent.Shared():
+		rulings, err := x.Reports(r.Context(), serviceOf(r), &sent)
+		answerWorker(w, r, rulings, err)
+	default:
+		ruling, err := x.Report(r.Context(), serviceOf(r), &sent.Report)
 		answerWorker(w, r, ruling, err)
 	}
 }

@@ -42,7 +42,9 @@ type poller struct {
 	at      cursor
 	slots   *slots
 	open    atomic.Int64 // tries that are still reported on
+	stopped atomic.Bool  // it polls no more
 	ignored ignored
+	courier courier
 
 	lost        []string  // see work.Poll.Lost
 	answered    time.Time // when a poll has last succeeded; zero if none has
@@ -62,6 +64,7 @@ type outage struct {
 func newPoller(w *worker, service string, tasks []string) *poller {
 	p := &poller{w: w, service: service, log: w.log.With("service", service), slots: newSlots(w.cfg.Slots)}
 	p.offer = work.Poll{Worker: w.cfg.Name, Tasks: tasks, Queues: slices.Clone(w.cfg.Queues), Slots: w.cfg.Slots}
+	p.courier.p = p
 	p.at.Store(crc32.ChecksumIEEE([]byte(w.cfg.Name))) // so that workers spread over the nodes
 	return p
 }
@@ -69,6 +72,7 @@ func newPoller(w *worker, service string, tasks []string) *poller {
 // run polls until ctx ends, or until it is of no use.
 func (p *poller) run(ctx context.Context) error {
 	defer p.disown()
+	defer p.stopped.Store(true)
 	for {
 		free := p.awaitSlots(ctx)
 		if byTask, all := p.slots.hanging(); all > p.slots.total {
@@ -169,6 +173,9 @@ func (p *poller) poll(ctx context.Context, free int) error {
 	if err != nil {
 		p.noteLost(poll, err)
 		return err
+	}
+	if len(assigned.Tries) > 0 {
+		p.courier.usable.Store(assigned.SharesReports)
 	}
 	for i := range assigned.Tries {
 		p.start(&assigned.Tries[i], sent)

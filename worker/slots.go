@@ -18,9 +18,10 @@ type slots struct {
 	total   int
 	changed chan struct{} // wakes the poller
 
-	mu   sync.Mutex // guards the rest
-	busy int
-	hung map[string]int // by task
+	mu       sync.Mutex // guards the rest
+	busy     int
+	reserved int            // for sequels that may come with the answers to reports
+	hung     map[string]int // by task
 }
 
 func newSlots(total int) *slots {
@@ -70,7 +71,30 @@ func (s *slots) running() int {
 	return s.busy
 }
 
-func (s *slots) free() int { return max(s.total-s.running(), 0) }
+func (s *slots) free() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(s.total-s.busy-s.reserved, 0)
+}
+
+// reserve keeps the slot of a function that is about to return it, and reports whether it has. It does so only while another slot
+// is free. A full worker may have tasks waiting for it, and those go first. unreserve must follow.
+func (s *slots) reserve() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	spare := s.busy+s.reserved < s.total
+	if spare {
+		s.reserved++
+	}
+	return spare
+}
+
+func (s *slots) unreserve() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reserved--
+	system.Wake(s.changed)
+}
 
 // hanging counts the functions that hang, by task and in all.
 func (s *slots) hanging() (byTask map[string]int, all int) {

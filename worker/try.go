@@ -64,6 +64,7 @@ func (p *poller) start(assigned *work.Try, polled time.Time) {
 	})
 	p.open.Add(1)
 	go t.call(ctx, func(last *work.Report) { // nobody can wait for a function that hangs
+		last.Next = t.offersSlot(ctx, last)
 		returned()
 		release()
 		t.cancel(context.Canceled)
@@ -111,7 +112,10 @@ func (t *try) supervise(leaseEnd time.Time, outcome <-chan *work.Report, hangs <
 	}
 	if counts.Err() == nil || last.Error == nil {
 		t.pulse.BeginWait() // a function that has returned misses no heartbeat
-		t.deliver(last)
+		if !t.share(last) {
+			last.Next = false
+			t.deliver(last)
+		}
 	}
 }
 

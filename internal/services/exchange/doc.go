@@ -12,6 +12,9 @@
 // Nothing here is stored, and no node coordinates. Notices are hints: a wrong one costs an empty take, or a delay until
 // the next. What counts is the claim in the task's record, which names the only valid try: see handle.go.
 //
+// Two fast paths make short tries cheap. Reports may share a request: see shared.go. The answer to a last report may bring the
+// worker's next try: see sequel.go.
+//
 // The exchange owns one goroutine that repeats its notices, and one for each notice under way. It starts none until it
 // has heard of a worker.
 package exchange

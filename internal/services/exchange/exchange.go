@@ -90,6 +90,7 @@ type Exchange struct {
 
 	lines   map[Kind]*line       // the stand-ins that wait for a poll
 	running map[uint64]*StandIn  // the stand-ins that have got a poll or were adopted, by token
+	sequels map[uint64]sequel    // by the token of the try before each
 	lost    map[string]time.Time // the polls and takes whose tries reach no worker, and since when that is known
 }
 
@@ -102,6 +103,7 @@ func New(cfg Config) *Exchange {
 		cfg: cfg, opened: time.Now(), boot: system.RequestIDs.Hex(8),
 		members: make(map[ring.NodeID]*member), workers: make(map[string]*presence),
 		lines: make(map[Kind]*line), running: make(map[uint64]*StandIn), lost: make(map[string]time.Time),
+		sequels: make(map[uint64]sequel),
 	}
 	x.self = x.member(cfg.Self)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
@@ -120,6 +122,8 @@ type Request struct {
 	Take   *take   `json:"take,omitempty"`
 	Report *report `json:"report,omitempty"`
 	Adopt  *Claim  `json:"adopt,omitempty"`
+
+	Reports *reports `json:"reports,omitempty"`
 }
 
 // Reply answers a Request.
@@ -128,6 +132,7 @@ type Reply struct {
 	Supply *supply     `json:"supply,omitempty"` // what is left after it
 	Lost   bool        `json:"lost,omitempty"`   // the worker has given its poll up
 	Ruling work.Ruling `json:"ruling,omitzero"`  // of a report; zero if the node cannot answer for that try
+	Ruled  []ruled     `json:"ruled,omitempty"`  // one for each of reports
 }
 
 // Serve answers a member's request.
@@ -141,6 +146,8 @@ func (x *Exchange) Serve(ctx context.Context, r *Request) (reply Reply, _ error)
 		reply = x.serveTake(r.Take)
 	case r.Report != nil:
 		reply.Ruling = x.serveReport(ctx, r.Report)
+	case r.Reports != nil:
+		reply.Ruled = x.serveReports(ctx, r.Reports)
 	case r.Adopt != nil:
 		x.cfg.Host().AdoptTry(*r.Adopt)
 	default:

@@ -245,6 +245,7 @@ func (x *Exchange) tick() {
 		x.announceDemand()
 	}
 	maps.DeleteFunc(x.lost, func(_ string, since time.Time) bool { return time.Since(since) > lostTime })
+	maps.DeleteFunc(x.sequels, func(_ uint64, s sequel) bool { return s.state == ended && time.Now().After(s.lentUntil) })
 	for id, m := range x.members {
 		m.owedLost = slices.DeleteFunc(m.owedLost, func(id string) bool { return x.lost[id].IsZero() })
 		if m != x.self && time.Since(m.heardAt) > x.cfg.Stretch(demandTime) {

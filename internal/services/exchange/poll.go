@@ -100,16 +100,22 @@ func (x *Exchange) NotRemote(service string, tasks []string) []string {
 // from the poll's arrival to the take.
 func forWorker(tries []handed, waited time.Duration) (all []work.Try) {
 	for i := range tries {
-		try := tries[i].Try
+		try := tries[i].forWorker()
 		try.LeaseMS += waited.Milliseconds()
-		if args := tries[i].Value; args.Binary || !isJSON(args.Bytes) {
-			try.ArgsBase64 = append([]byte{}, args.Bytes...) // not nil, or it would be left out
-		} else {
-			try.Args = args.Bytes
-		}
 		all = append(all, try)
 	}
 	return all
+}
+
+// forWorker returns the try with its arguments.
+func (h *handed) forWorker() work.Try {
+	try := h.Try
+	if args := h.Value; args.Binary || !isJSON(args.Bytes) {
+		try.ArgsBase64 = append([]byte{}, args.Bytes...) // not nil, or it would be left out
+	} else {
+		try.Args = args.Bytes
+	}
+	return try
 }
 
 func isJSON(b []byte) bool { return json.Valid(b) && utf8.Valid(b) }

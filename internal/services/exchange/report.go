@@ -29,29 +29,43 @@ type report struct {
 	Final   bool           `json:"final,omitempty"`
 	Result  taskcall.Value `json:"result,omitzero"`
 	Failure *work.Failure  `json:"failure,omitempty"`
+	Next    bool           `json:"next,omitempty"` // only among reports
+}
+
+func parseReport(service string, sent *work.Report) (report, error) {
+	h, err := parseHandle(service, sent.Handle)
+	r := report{Handle: h, Beat: sent.Beat, Final: sent.Final(), Result: taskcall.Value{Bytes: sent.Result}, Failure: sent.Error, Next: sent.Next}
+	if sent.ResultBase64 != nil {
+		r.Result = taskcall.Value{Bytes: sent.ResultBase64, Binary: true}
+	}
+	return r, err
+}
+
+// likelyNode returns the node that most likely has the stand-in of a try.
+func (x *Exchange) likelyNode(h *handle, others []ring.NodeID) ring.NodeID {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.running[h.Token] == nil && slices.Contains(others, h.Node) {
+		return h.Node
+	}
+	return x.cfg.Self
 }
 
 var errUnanswered = wire.Errorf(wire.Unavailable, "no node can answer for the try at the moment, as during a change of its partition's leader: report again")
 
 // Report passes a worker's report to the try's stand-in, wherever that is, and returns its answer.
 func (x *Exchange) Report(ctx context.Context, service string, sent *work.Report) (work.Ruling, error) {
-	h, err := parseHandle(service, sent.Handle)
+	parsed, err := parseReport(service, sent)
 	if err != nil {
 		return work.Ruling{}, err
 	}
-	r := &report{Handle: h, Beat: sent.Beat, Final: sent.Final(), Result: taskcall.Value{Bytes: sent.Result}, Failure: sent.Error}
-	if sent.ResultBase64 != nil {
-		r.Result = taskcall.Value{Bytes: sent.ResultBase64, Binary: true}
-	}
+	r := &parsed
 	var wait time.Duration
 	if r.Final {
 		wait = storeTime
 	}
 	others := x.cfg.Others()
-	likely := []ring.NodeID{x.cfg.Self}
-	if x.standIn(h.Token) == nil && slices.Contains(others, h.Node) {
-		likely[0] = h.Node
-	}
+	likely := []ring.NodeID{x.likelyNode(&r.Handle, others)}
 	rest := slices.DeleteFunc(append(others, x.cfg.Self), func(node ring.NodeID) bool { return node == likely[0] })
 	for _, nodes := range [][]ring.NodeID{likely, rest} {
 		if ruling := x.askAll(ctx, nodes, &Request{Report: r}, wait); ruling.Verdict != "" {
@@ -109,34 +123,21 @@ func (x *Exchange) askAll(ctx context.Context, nodes []ring.NodeID, r *Request, 
 	return first
 }
 
-func (x *Exchange) standIn(token uint64) *StandIn {
+// standInFor returns the stand-in that a report is for; nil if this node has none.
+func (x *Exchange) standInFor(r *report) *StandIn {
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.running[token]
-}
-
-// serveReport returns the zero value unless a stand-in of this node answers.
-func (x *Exchange) serveReport(ctx context.Context, r *report) work.Ruling {
-	s := x.standIn(r.Handle.Token)
+	s := x.running[r.Handle.Token]
+	x.mu.Unlock()
 	if s == nil || s.Service != r.Handle.Service {
-		return work.Ruling{}
+		return nil
 	}
 	x.startTicking()
-	if !r.Final {
-		return s.hear(r, s.Vouch())
-	}
-	s.hear(r, 0)
-	timer := time.NewTimer(storeTime)
-	defer timer.Stop()
-	select {
-	case <-s.closed:
-		if s.stored {
-			return work.Ruling{Verdict: work.Done}
-		}
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return work.Ruling{}
+	return s
+}
+
+// serveReport returns the zero value unless this node can answer for the try.
+func (x *Exchange) serveReport(ctx context.Context, r *report) work.Ruling {
+	return x.serveReports(ctx, &reports{All: []report{*r}})[0].Ruling
 }
 
 // hear takes a report, and rules on a try that still runs. vouched is the result of Vouch.
@@ -145,6 +146,9 @@ func (s *StandIn) hear(r *report, vouched time.Duration) work.Ruling {
 	s.x.mu.Lock()
 	defer s.x.mu.Unlock()
 	now := time.Now()
+	if !s.hasReported && s.follows != 0 {
+		delete(s.x.sequels, s.follows)
+	}
 	s.hasReported = true
 	s.heard = now
 	if s.began.IsZero() {

@@ -49,7 +49,7 @@ type Offer struct {
 // StandIn represents a worker's try on the leader of its partition.
 //
 //	waiting ── a take ──→ claiming ── HandOver ──→ running ── a report, or none ──→ ended ── Close
-//	                                   Adopt ─────────↑
+//	                         Adopt or HandOn ─────────↑
 //
 // One goroutine takes it through these states, and may Close it in any. It has no timers: Check and the reports look at the time.
 type StandIn struct {
@@ -64,7 +64,10 @@ type StandIn struct {
 	// Exchange.mu guards these.
 	state       state
 	place       *list.Element // in its line
-	take        *openTake     // nil if it is adopted
+	joined      time.Time     // that line
+	take        *openTake     // nil if it is adopted, or a sequel
+	follows     uint64        // of a sequel: the token of the try before it
+	offer       *want         // what the worker would take as a sequel; nil if nothing
 	handle      string
 	worker      string        // empty until an adopted one has had a report
 	began       time.Time     // zero until then, too
@@ -178,15 +181,21 @@ func (s *StandIn) HandOver(try *work.Try, args taskcall.Value, timeout time.Dura
 		s.end(Ending{How: Undelivered})
 		return false
 	}
-	s.begin(timeout)
-	s.began = s.heard
-	lease := min(vouched, s.longestLease())
+	lease := s.lend(vouched, timeout)
 	try.Handle = s.handle
 	try.LeaseMS = (lease + time.Since(s.take.arrived)).Milliseconds()
 	s.take.tries = append(s.take.tries, handed{Try: *try, Value: args})
 	s.take.settle()
-	s.lentUntil = s.heard.Add(lease)
 	return true
+}
+
+// lend begins a new try, and returns its first lease. mu is held.
+func (s *StandIn) lend(vouched, timeout time.Duration) time.Duration {
+	s.begin(timeout)
+	s.began = s.heard
+	lease := min(vouched, s.longestLease())
+	s.lentUntil = s.heard.Add(lease)
+	return lease
 }
 
 // Adopt makes s the stand-in of a try that an earlier one has handed over.

@@ -77,6 +77,7 @@ func (x *Exchange) join(s *StandIn) {
 		x.lines[s.Kind] = new(line)
 	}
 	s.place = x.lines[s.Kind].PushBack(s)
+	s.joined = time.Now()
 	x.recount(s.Kind)
 	x.dispatch(x.self)
 	if x.self.stocks[s.Kind].tries > 0 {

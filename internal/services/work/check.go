@@ -1,6 +1,7 @@
 package work
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -11,12 +12,13 @@ import (
 
 // The limits of requests.
 const (
-	MaxName   = 255 // bytes in the name of a worker, a task, a queue or a command
-	MaxTasks  = 256
-	MaxQueues = 1024
-	MaxFree   = 1000
-	MaxLost   = 16
-	maxID     = 64
+	MaxName    = 255 // bytes in the name of a worker, a task, a queue or a command
+	MaxTasks   = 256
+	MaxQueues  = 1024
+	MaxFree    = 1000
+	MaxLost    = 16
+	MaxReports = 128 // in one request
+	maxID      = 64
 
 	// MaxValue is the size of a result or of a command's arguments.
 	MaxValue = 1 << 20
@@ -24,10 +26,10 @@ const (
 	MaxBody = 4 << 20
 )
 
-// Request is a *Poll, a *Report or a *Command.
+// Request is a *Poll, a *Report, *Reports or a *Command.
 type Request interface{ Check() error }
 
-// Reply is an *Assignment, a *Ruling or a *Receipt.
+// Reply is an *Assignment, a *Ruling, *Rulings or a *Receipt.
 type Reply interface {
 	// Complete reports whether it has what a node always sends. Other JSON is from something else on the route.
 	Complete() bool
@@ -43,6 +45,9 @@ func (r *Ruling) Complete() bool { return r.Verdict == Run || r.Verdict == Cance
 func (r *Receipt) Complete() bool {
 	return r.Reply != nil || r.ReplyBase64 != nil || r.Error != nil || r.Over
 }
+
+// Complete implements Reply.
+func (r *Rulings) Complete() bool { return r.Verdict == Again || r.Ruling.Complete() }
 
 // InvalidBody is the member "reason" of a problem document by which a node refuses what a request contains. No other node would
 // take that request. Any other refusal is a reason to send it again.
@@ -111,10 +116,31 @@ func (r *Report) Check() error {
 		return badRequest("the report has more than one of result, result_base64 and error: send one")
 	case size > MaxValue:
 		return wire.Errorf(wire.TooLarge, "the result has %d bytes, and at most %d are passed on: store it elsewhere and return its name, or report an error", size, MaxValue)
+	case r.Next && !r.Final():
+		return badRequest("the report has next, but its function still runs: send next only with a result or an error")
 	case r.Error != nil:
 		return r.Error.check()
 	}
 	return nil
+}
+
+// Check says what is wrong with r, apart from its handles.
+func (r *Reports) Check() error {
+	size := 0
+	for _, one := range r.All() {
+		if err := one.Check(); err != nil {
+			return err
+		}
+		size += len(one.Result) + len(one.ResultBase64)
+	}
+	switch {
+	case len(r.More) >= MaxReports || size > MaxValue:
+		return badRequest("the request has %d reports, with %d bytes of results: send at most %d, with %d bytes", 1+len(r.More), size, MaxReports, MaxValue)
+	case r.HasNext() && len(r.Tasks) == 0, len(r.Tasks) > MaxTasks, len(r.Queues) > MaxQueues:
+		return badRequest("the request has %d tasks and %d queues: with next, name 1 to %d tasks, and at most %d queues",
+			len(r.Tasks), len(r.Queues), MaxTasks, MaxQueues)
+	}
+	return cmp.Or(checkNames("task", r.Tasks), checkNames("queue", r.Queues))
 }
 
 // Check says what is wrong with c, apart from its handle.

@@ -2,7 +2,7 @@
 // times on which both sides must agree. A worker is a process without data that runs the functions of tasks.
 //
 //	POST /v1/work/{service}/poll      Poll    → Assignment, or 204
-//	POST /v1/work/{service}/report    Report  → Ruling
+//	POST /v1/work/{service}/report    Reports → Rulings
 //	POST /v1/work/{service}/command   Command → Receipt
 //
 // Package worker is the client, and package exchange the server. The package does no I/O.
@@ -11,6 +11,8 @@ package work
 import (
 	"context"
 	"encoding/json"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -65,6 +67,8 @@ type Poll struct {
 type Assignment struct {
 	Tries     []Try    `json:"tries"`
 	NotRemote []string `json:"not_remote,omitempty"` // those of the poll's tasks that this node does not list as Remote. tries may then be empty
+
+	SharesReports bool `json:"shares_reports,omitempty"` // this node takes reports with more and next
 }
 
 // Try is one attempt of a task, which the worker is to run.
@@ -98,7 +102,37 @@ type Report struct {
 	Result       json.RawMessage `json:"result,omitzero"`        // the function has succeeded. It may be null
 	ResultBase64 []byte          `json:"result_base64,omitzero"` // instead of result, in the task's Codec
 	Error        *Failure        `json:"error,omitempty"`        // the function has failed
+
+	// With a result or an error: the worker keeps the try's slot free, for the try of a task that this outcome starts. A repeat of
+	// the report gets the same try, and one without next gives that try back.
+	Next bool `json:"next,omitempty"`
 }
+
+// Reports is the body of a report's request. If it has more or next, any of its reports may get the verdict again.
+type Reports struct {
+	Report
+	More   []Report `json:"more,omitempty"`   // further reports that share the request
+	Tasks  []string `json:"tasks,omitempty"`  // with next: as in a poll
+	Queues []string `json:"queues,omitempty"` // with next: as in a poll
+}
+
+// All yields the reports in their order.
+func (r *Reports) All() iter.Seq2[int, *Report] {
+	return func(yield func(int, *Report) bool) {
+		goesOn := yield(0, &r.Report)
+		for i := 0; goesOn && i < len(r.More); i++ {
+			goesOn = yield(1+i, &r.More[i])
+		}
+	}
+}
+
+// HasNext reports whether any of the reports has Next.
+func (r *Reports) HasNext() bool {
+	return r.Next || slices.ContainsFunc(r.More, func(more Report) bool { return more.Next })
+}
+
+// Shared reports whether r is more than one plain report.
+func (r *Reports) Shared() bool { return r.Next || len(r.More) > 0 }
 
 // Final reports whether the function has returned.
 func (r *Report) Final() bool { return r.Result != nil || r.ResultBase64 != nil || r.Error != nil }
@@ -111,14 +145,28 @@ const (
 	Run    Verdict = "run"
 	Cancel Verdict = "cancel"
 	Done   Verdict = "done"
+	Again  Verdict = "again"
 )
 
 // Ruling answers a report.
 type Ruling struct {
 	// run: go on. cancel: stop the function, and go on reporting until it has returned. done: the outcome is stored, or the try
-	// no longer counts, so stop the function and report no more.
+	// no longer counts, so stop the function and report no more. again, only in a request with more or next: send the report alone,
+	// and without next.
 	Verdict Verdict `json:"verdict"`
 	LeaseMS int64   `json:"lease_ms,omitempty"` // with run: when the function must be stopped without a newer answer, from the sending of the report
+}
+
+// Outlook answers one of Reports.
+type Outlook struct {
+	Ruling
+	Next *Try `json:"next,omitempty"` // with done, if the report had next: a try to run. Its lease counts from the sending of the report
+}
+
+// Rulings answers Reports.
+type Rulings struct {
+	Outlook
+	More []Outlook `json:"more,omitempty"` // one for each of the request's more
 }
 
 // Command is a command that a try runs on the key that has started its task.

@@ -120,6 +120,7 @@ func (r *runner) learn(n *news) {
 		if t.among == r.tasks { // else this replica has stopped leading, and the try sends its outcome to the new leader
 			r.tasks.outcomes = append(r.tasks.outcomes, t.outcome)
 			t.returned = true
+			r.tasks.noteOffer(t)
 		}
 	}
 	for _, t := range n.withdrawn {

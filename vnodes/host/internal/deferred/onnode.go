@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
@@ -34,6 +35,8 @@ func (onNode) counts(t *taskTry, store calls.Store) bool { return store.Admits(t
 func (onNode) started(t *taskTry) (time.Time, bool) { return t.began, true }
 
 func (onNode) check(*taskTry) {}
+
+func (onNode) offeredSlot() *exchange.StandIn { return nil }
 
 func (onNode) belongsToNode() bool { return true }
 
@@ -68,9 +71,7 @@ func (n onNode) execute(t *taskTry) (_ ending, ok bool) {
 // call runs the function of a try that may start.
 func (onNode) call(t *taskTry) ending {
 	t.Try = t.r.v.BeginTry(&t.call)
-	if t.call.Error == calls.InterruptedText {
-		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
-	}
+	t.countRepeat(&t.call)
 	result := t.contain(t.ctx, t.callFunction)
 	result.Err = t.blameSilence(result.Err)
 	t.releasePermit(result.Err)

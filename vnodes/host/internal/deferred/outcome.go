@@ -45,19 +45,19 @@ func (h how) hasRun() bool { return h >= returned }
 
 // decision is what follows from an ending.
 type decision struct {
-	outcome tasks.Outcome // without its Task. It is stored unless the sequel replaces it
-	sequel  sequel
-	failure error // for the task's Else (its failure handler), if the sequel is fails
+	outcome tasks.Outcome // without its Task. It is stored unless the duty replaces it
+	duty    duty
+	failure error // for the task's Else (its failure handler), if the duty is fails
 }
 
-// sequel says what the try has to do before an outcome is stored.
-type sequel uint8
+// duty says what the try has to do before an outcome is stored.
+type duty uint8
 
 const (
-	stands  sequel = iota // nothing
-	retries               // another try follows a failure
-	fails                 // the task gets no further try: its Else takes the failure, or it is parked
-	cancels               // the task is cancelled: its Else takes that, or it is dropped
+	stands  duty = iota // nothing
+	retries             // another try follows a failure
+	fails               // the task gets no further try: its Else takes the failure, or it is parked
+	cancels             // the task is cancelled: its Else takes that, or it is dropped
 )
 
 // rules is all that decides the outcome of a try, besides its ending and the time.
@@ -79,7 +79,7 @@ func (r rules) decide(e *ending, now func() time.Time) decision {
 	case e.how.hasRun() && e.err == nil:
 		return decision{outcome: tasks.Outcome{Succeeded: true, Then: e.then}}
 	case r.task.Envelope().Canceled:
-		return decision{sequel: cancels}
+		return decision{duty: cancels}
 	}
 	switch e.how {
 	case notStarted: // the task waits again, with the error that it had
@@ -111,7 +111,7 @@ func interruption() tasks.Outcome {
 }
 
 func failure(why error) decision {
-	return decision{outcome: tasks.Outcome{Err: vnodes.Permanent(why)}, sequel: fails, failure: why}
+	return decision{outcome: tasks.Outcome{Err: vnodes.Permanent(why)}, duty: fails, failure: why}
 }
 
 func (r rules) whyOverdue() error {
@@ -127,7 +127,7 @@ func (r rules) afterError(why error, now time.Time) decision {
 		return decision{outcome: tasks.Outcome{Err: why, Again: &taskcall.Again{Pause: pause, Free: true}}}
 	}
 	if again := r.nextTry(why, now); again != nil && !r.isFinal(why) {
-		return decision{outcome: tasks.Outcome{Err: why, Again: again}, sequel: retries}
+		return decision{outcome: tasks.Outcome{Err: why, Again: again}, duty: retries}
 	}
 	return failure(why)
 }
@@ -135,7 +135,7 @@ func (r rules) afterError(why error, now time.Time) decision {
 func (r rules) afterHang(err error, now time.Time) decision {
 	why := r.policy.CutShort(err)
 	if again := r.nextTry(why, now); again != nil && r.policy.RetriesAtLimit {
-		return decision{outcome: tasks.Outcome{Err: why, Again: again}, sequel: retries}
+		return decision{outcome: tasks.Outcome{Err: why, Again: again}, duty: retries}
 	}
 	d := failure(why)
 	d.failure = r.policy.CutShort(wire.Errorf(wire.Maybe, "%v", err))
@@ -162,13 +162,13 @@ func (r rules) isFinal(why error) bool {
 // stragglers: earlier tries that still run, and whose success replaces a failure.
 func (t *taskTry) carryOut(d *decision, h how) (o tasks.Outcome) {
 	switch {
-	case h == hung && d.sequel != stands:
+	case h == hung && d.duty != stands:
 		o = t.outwaitHang(d)
-	case d.sequel == fails:
+	case d.duty == fails:
 		o = t.fail(d)
-	case d.sequel == cancels:
+	case d.duty == cancels:
 		o = t.takeCancel()
-	case d.sequel == retries:
+	case d.duty == retries:
 		t.retried.Store(true)
 		o = d.outcome
 	default:
@@ -182,7 +182,7 @@ func (t *taskTry) carryOut(d *decision, h how) (o tasks.Outcome) {
 func (t *taskTry) outwaitHang(d *decision) tasks.Outcome {
 	t.end()
 	o := d.outcome
-	if d.sequel == fails {
+	if d.duty == fails {
 		cmd, _ := t.otherwise(d.failure)
 		if cmd == nil {
 			return o
@@ -196,7 +196,7 @@ func (t *taskTry) outwaitHang(d *decision) tasks.Outcome {
 	if late := t.awaitStragglers(patience); late != nil {
 		return *late
 	}
-	if d.sequel == retries {
+	if d.duty == retries {
 		t.retried.Store(true)
 	}
 	return o

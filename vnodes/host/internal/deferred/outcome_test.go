@@ -17,7 +17,7 @@ import (
 
 // words describes a decision, without its errors and pauses.
 func words(d *decision) string {
-	all := []string{[...]string{stands: "stands", retries: "retries", fails: "fails", cancels: "cancels"}[d.sequel]}
+	all := []string{[...]string{stands: "stands", retries: "retries", fails: "fails", cancels: "cancels"}[d.duty]}
 	add := func(holds bool, word string) {
 		if holds {
 			all = append(all, word)

@@ -14,7 +14,6 @@ import (
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/work"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
@@ -35,21 +34,42 @@ type standIn struct {
 	prepared taskcall.Prepared
 	loan     atomic.Pointer[permits.Permit] // taskTry.permit, for other goroutines
 
+	origin  origin
 	timeout time.Duration // for how long the worker may be silent
 	lost    bool          // the try has ended without the worker's last report
 }
 
+// origin says how a stand-in gets its worker.
+type origin uint8
+
+const (
+	polled   origin = iota // it waits for a poll, and then claims its task
+	adopted                // a worker has, or had, the try that the task's record names
+	handedOn               // it is a sequel, and its worker gets it with the answer to a report
+	voided                 // it was to be a sequel, and only removes its claim
+)
+
+func (r *runner) kindOf(c *calls.Call, policy *taskcall.Policy) exchange.Kind {
+	return exchange.Kind{Service: r.v.Service.Name, Task: policy.Name, Queue: header.QueueOf(c.Body)}
+}
+
+// sizeOf returns the exchange.Offer.Size of the task c under key.
+func sizeOf(c *calls.Call, key []byte) int { return len(c.Body) + 8*len(key) }
+
 func newStandIn(t *taskTry) *standIn {
 	svc := t.r.v.Service
 	s := new(standIn)
+	if t.call.Claim.OnWorker() {
+		s.origin = adopted
+	}
 	s.loan.Store(t.permit)
 	if declarer, ok := svc.Proto.(taskcall.RemoteDeclarer); ok && t.lacking == nil {
 		s.remote = declarer.Remotely()
 		s.prepared, t.lacking = s.remote.Prepare(t.call.Body)
 	}
 	s.link = t.r.Workers.NewStandIn(exchange.Offer{
-		Kind:     exchange.Kind{Service: svc.Name, Task: t.policy.Name, Queue: header.QueueOf(t.call.Body)},
-		Identity: t.call.Identity(), Record: t.key, Rank: t.call.Chain.Rank, Size: len(t.call.Body) + 8*len(t.key),
+		Kind:     t.r.kindOf(&t.call, &t.policy),
+		Identity: t.call.Identity(), Record: t.key, Rank: t.call.Chain.Rank, Size: sizeOf(&t.call, t.key),
 		Paced:   t.policy.Limit.PerSecond > 0 || s.prepared.Spaced,
 		Lacking: s.remote == nil,
 		Timeout: s.prepared.Timeout, Heartbeat: t.policy.Heartbeat, TaskLimit: t.timeLimit(),
@@ -95,12 +115,25 @@ func (s *standIn) check(t *taskTry) {
 	}
 }
 
+func (s *standIn) offeredSlot() *exchange.StandIn {
+	if !s.link.OffersSlot() {
+		return nil
+	}
+	return s.link
+}
+
 func (*standIn) belongsToNode() bool { return false }
 
 func (s *standIn) execute(t *taskTry) (_ ending, ok bool) {
-	if t.call.Claim.OnWorker() {
+	switch s.origin {
+	case adopted:
 		s.adopt(t)
 		return s.follow(t)
+	case handedOn:
+		return s.follow(t)
+	case voided:
+		s.dismiss(t)
+		return ending{how: notStarted}, true
 	}
 	if t.permit != nil {
 		release := context.AfterFunc(t.permit.Lease(), s.link.Withdraw)
@@ -147,8 +180,8 @@ var errUndelivered = errors.New("the try has not reached its worker, and is made
 
 // handOver claims the task for the stand-in's poll, and gives the try to that worker. If it has not, the ending says why.
 func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
-	stored := t.workerTimeout()
-	s.timeout = cmp.Or(stored, work.LossTime)
+	stored := t.r.workerTimeout(&t.policy)
+	s.setTimeout(stored)
 	claimed, ok := t.claim(s.link.Token(), stored)
 	if ok && t.permit != nil {
 		ok = t.permit.Lease().Err() == nil && t.permit.Await(t.ctx)
@@ -169,27 +202,12 @@ func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
 		t.End(errUndelivered)
 		return ending{how: notStarted}, false
 	}
-	if claimed.Error == calls.InterruptedText {
-		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
-	}
+	t.countRepeat(&claimed)
 	return ending{}, true
 }
 
-// workerTimeout returns the WorkerTimeout for the claim of a new try; 0 for the default.
-func (t *taskTry) workerTimeout() time.Duration {
-	if t.policy.WorkerTimeout <= work.LossTime {
-		return 0
-	}
-	if t.r.Config.Capability(work.TimeoutCapability) > 0 {
-		return min(t.policy.WorkerTimeout, taskcall.Forever)
-	}
-	t.r.Warnings.Raise(t.r.v.Service.Name, nil, vnodes.Warning{
-		Kind: "worker_timeout_ignored", Subject: t.policy.Name, Lasts: time.Minute,
-		Text: "tries of the task " + t.policy.Name + " begin without its WorkerTimeout, and are given up after 30 s of silence, because a " +
-			"member lacks the capability " + work.TimeoutCapability + ": upgrade all members, or restart them without --hold",
-	})
-	return 0
-}
+// setTimeout takes the WorkerTimeout of the try's claim.
+func (s *standIn) setTimeout(stored time.Duration) { s.timeout = max(stored, work.LossTime) }
 
 // describeFor returns the try as the worker gets it, from the record with its claim.
 func (s *standIn) describeFor(t *taskTry, claimed *calls.Call) *work.Try {
@@ -228,7 +246,7 @@ func (s *standIn) adopt(t *taskTry) {
 	}
 	s.loan.Store(t.permit)
 	t.Try = t.r.v.BeginTry(&t.call)
-	s.timeout = max(t.call.WorkerTimeout, work.LossTime)
+	s.setTimeout(t.call.WorkerTimeout)
 	s.link.Adopt(t.call.Claim.Token, s.timeout)
 	if t.call.Envelope().Canceled {
 		s.link.Stop(context.Canceled)

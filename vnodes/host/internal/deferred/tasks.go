@@ -16,6 +16,7 @@ type startedTasks struct {
 	tries    map[uint64]*taskTry // the started tries, by their task's Identity, until a step has committed the outcome
 	limited  map[tasks.Class]*limitedClass
 	outcomes []tasks.Outcome
+	sequels  *sequels // for the next step; nil unless a worker offers its slot
 	backlog  tasks.Backlog
 	checked  time.Time     // when a step last checked that this replica leads, and that the running tries are valid
 	slowStep time.Duration // how long recent steps have taken: see stallTime
@@ -128,6 +129,8 @@ func (r *runner) planTasks(s *taskStep, memory *taskMemory) {
 	}
 	memory.places = *r.places.Claim(r.woken)
 	s.r = r
+	s.sequels = ts.sequels
+	ts.sequels = nil
 	s.places = &memory.places
 	s.batch = tries.Batch{Table: r.Tries}
 	s.Step = tasks.Step{
@@ -171,13 +174,18 @@ func (r *runner) startTasks(s *taskStep) {
 			r.pickedAt = s.event
 		}
 		used := ts.settleTickets(s)
+		claimed := s.sequels.close()
 		for i := range s.Start {
 			t := newTry(r, &s.Start[i], s.batch.Tries[i], s.tenure)
 			if i < len(used) {
 				t.permit = used[i].permit
 				t.overdue = used[i].overdue
 			}
-			r.startTry(t)
+			if next := findSequel(claimed, &t.call); next != nil {
+				r.startSequel(t, next)
+			} else {
+				r.startTry(t)
+			}
 		}
 		r.queueFound(s.Found)
 		ts.noteMoves(s.Moved)
@@ -248,11 +256,16 @@ func (ts *startedTasks) firstUnqueued() uint64 {
 
 // startTry runs a try on a new goroutine. Its concurrency limit or its Limit has already admitted it.
 func (r *runner) startTry(t *taskTry) {
-	t.executor = onNode{}
-	if t.needsWorker() {
-		r.Tries.End(t.entry)
-		t.executor = newStandIn(t)
+	if !t.needsWorker() {
+		r.launch(t, onNode{})
+		return
 	}
+	r.Tries.End(t.entry)
+	r.launch(t, newStandIn(t))
+}
+
+func (r *runner) launch(t *taskTry, by executor) {
+	t.executor = by
 	r.tasks.tries[t.call.Identity()] = t
 	started := r.Tries.Go(t.run)
 	if started {

@@ -25,6 +25,7 @@ type taskStep struct {
 	tickets  []ticket    // the queue entry and the permit of each task in Queued
 	check    []*taskTry  // the running tries to verify
 	adopt    []tasks.Try // the claims of workers to look up
+	sequels  *sequels    // nil unless a worker offers its slot
 	surveyed *tenure     // the period of leadership for which Elsewhere and Doubted were found; nil if none
 
 	decideTickets *sync.Once // settles the race between using the tickets and giving them up; nil unless stall.go watches
@@ -138,15 +139,19 @@ func (s *taskStep) pick(store calls.Store, leader calls.Leader) error {
 		c.Claim = claimed.Claim
 		c.Error = claimed.Error
 	}
+	if s.sequels != nil && s.picked && len(s.Outcomes) == 0 { // a sequel tells its worker that the outcome is stored
+		return s.claimSequels(store)
+	}
 	return nil
 }
 
-// revoke frees the places, table entries and permits that the step has reserved, when its tasks will not start after
+// revoke frees the places, table entries, permits and claims that the step has reserved, when its tasks will not start after
 // all.
 func (s *taskStep) revoke() {
 	if s.r != nil {
 		s.places.Revoke()
 		s.batch.Revoke()
 		s.r.tasks.returnTickets(s)
+		s.r.voidSequels(s.sequels.close())
 	}
 }

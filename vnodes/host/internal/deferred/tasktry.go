@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -85,6 +86,8 @@ type executor interface {
 	started(*taskTry) (at time.Time, ok bool)
 	// check is called several times a second, after a step has proven that the replica leads.
 	check(*taskTry)
+	// offeredSlot returns the link to a worker that has reported the outcome, and would take a sequel; otherwise nil.
+	offeredSlot() *exchange.StandIn
 	// belongsToNode reports whether this node goes on with the try when its replica stops leading.
 	belongsToNode() bool
 }
@@ -117,14 +120,14 @@ func (t *taskTry) run() {
 		return
 	}
 	d := t.rules().decide(&e, t.r.Now)
-	t.record(&e, d.sequel)
+	t.record(&e, d.duty)
 	o := t.carryOut(&d, e.how)
 	t.end()
 	t.executor.store(t, e.how, &o)
 }
 
 // record shows in the metrics, the trace and the log how the function has ended, if it has run.
-func (t *taskTry) record(e *ending, next sequel) {
+func (t *taskTry) record(e *ending, next duty) {
 	if !e.how.hasRun() {
 		return
 	}
@@ -132,6 +135,13 @@ func (t *taskTry) record(e *ending, next sequel) {
 	t.End(e.err)
 	if e.how != hung && (next == retries || next == fails) {
 		t.LogFailure(e.err)
+	}
+}
+
+// countRepeat counts a try that begins because the one before was interrupted. claimed is the task's record by then.
+func (t *taskTry) countRepeat(claimed *calls.Call) {
+	if claimed.Error == calls.InterruptedText {
+		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
 	}
 }
 

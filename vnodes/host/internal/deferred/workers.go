@@ -9,9 +9,10 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/exchange"
-	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/internal/services/work"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/operator"
@@ -28,6 +29,22 @@ const maxAdoptions = 1024
 // isServed reports whether the tasks of a class may start, as far as workers are concerned.
 func (r *runner) isServed(class tasks.Class) bool {
 	return !class.Remote || r.Workers.Serves(exchange.Kind{Service: r.v.Service.Name, Task: class.Name, Queue: class.Queue})
+}
+
+// workerTimeout returns the WorkerTimeout for the claim of a new try; 0 for the default.
+func (r *runner) workerTimeout(policy *taskcall.Policy) time.Duration {
+	if policy.WorkerTimeout <= work.LossTime {
+		return 0
+	}
+	if r.Config.Capability(work.TimeoutCapability) > 0 {
+		return min(policy.WorkerTimeout, taskcall.Forever)
+	}
+	r.Warnings.Raise(r.v.Service.Name, nil, vnodes.Warning{
+		Kind: "worker_timeout_ignored", Subject: policy.Name, Lasts: time.Minute,
+		Text: "tries of the task " + policy.Name + " begin without its WorkerTimeout, and are given up after 30 s of silence, because a " +
+			"member lacks the capability " + work.TimeoutCapability + ": upgrade all members, or restart them without --hold",
+	})
+	return 0
 }
 
 // forgetWithdrawn returns the task of a stand-in that has got no poll to the backlog.
@@ -71,7 +88,8 @@ func (r *runner) startAdopted(s *taskStep) {
 	for i := range s.adopted {
 		c := &s.adopted[i]
 		entry := &tries.Try{Began: r.partition(), Task: c.Identity(), Bucket: c.Bucket, Key: c.Key}
-		r.startTry(newTry(r, c, entry, s.tenure))
+		t := newTry(r, c, entry, s.tenure)
+		r.launch(t, newStandIn(t))
 	}
 }
 
@@ -173,7 +191,7 @@ func (n *count) addRemote(c *calls.Call) {
 	if !tasks.ClassOf(c, &policy).Remote {
 		return
 	}
-	kind := exchange.Kind{Service: svc.Name, Task: policy.Name, Queue: header.QueueOf(c.Body)}
+	kind := n.r.kindOf(c, &policy)
 	stock := n.remote[kind]
 	n.remote[kind] = remoteStock{tasks: stock.tasks + 1, firstDue: earlier(stock.firstDue, c.Time)}
 }
