@@ -34,7 +34,7 @@ func benchWorker(c *lotsCluster) {
 	worker := c.startWorkers(1)
 	withWorker := func() time.Duration { return c.cpu() + cpuOf(c.t, worker) }
 	ratio, costs := c.compareCPU(costed{c.runsOf(remoteflows.Count, runCallers), withWorker}, costed{c.runs(runCallers), c.cpu})
-	bar(c.t, ratio <= 2.5, "CPU of a run of three tasks on a worker, to that of one on the nodes: %s; goal 2.5", costs)
+	bar(c.t, ratio <= 2, "CPU of a run of three tasks on a worker, to that of one on the nodes: %s; goal 2", costs)
 }
 
 func benchWorkerAgainstRestate(c *lotsCluster) {
