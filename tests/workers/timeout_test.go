@@ -108,6 +108,23 @@ func TestLeaseEndsWithTheTimeout(t *testing.T) {
 	})
 }
 
+func TestTimeLimitsDoNotCountTheWayToTheWorker(t *testing.T) {
+	for name, task := range map[string]job{"Timeout": {Timeout: 10 * time.Second}, "Heartbeat": {Heartbeat: 9 * time.Second}} {
+		t.Run(name, func(t *testing.T) {
+			story(t, 1, task, func(s *shop) {
+				handle := s.fetch("k")
+				time.Sleep(12 * time.Second) // TCP repeats the answer so late after a cut of 8 s
+				for range 4 {
+					time.Sleep(work.ReportEvery)
+					s.report(handle, "", 200, `"run"`)
+				}
+				time.Sleep(2 * work.ReportEvery)
+				s.report(handle, "", 200, `"cancel"`)
+			})
+		})
+	}
+}
+
 func TestLimitAtOnceShortensTheLeaseButNotTheWorkerTimeout(t *testing.T) {
 	story(t, 3, job{WorkerTimeout: 2 * time.Minute, Limit: typed.Limit{AtOnce: 1}}, func(s *shop) {
 		w := s.worker(worker.Config{}, s.until(nil))

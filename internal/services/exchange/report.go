@@ -146,8 +146,8 @@ func (s *StandIn) hear(r *report, vouched time.Duration) work.Ruling {
 	s.x.mu.Lock()
 	defer s.x.mu.Unlock()
 	now := time.Now()
-	if !s.hasReported && s.follows != 0 {
-		delete(s.x.sequels, s.follows)
+	if !s.hasReported && !s.began.IsZero() {
+		s.noteArrival(now)
 	}
 	s.hasReported = true
 	s.heard = now

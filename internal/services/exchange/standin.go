@@ -19,6 +19,8 @@ const (
 	TrustTime = 5 * time.Second
 	// timeoutMargin lets a worker that enforces a Timeout itself be the first to notice it.
 	timeoutMargin = time.Second
+	// longestTransit is how long a try may take to reach its worker, who has given the poll up by then.
+	longestTransit = work.Lease
 )
 
 // Why a stand-in stops its try, besides context.Canceled and a *taskcall.SilenceError.
@@ -72,6 +74,7 @@ type StandIn struct {
 	worker      string        // empty until an adopted one has had a report
 	began       time.Time     // zero until then, too
 	timeout     time.Duration // for how long the worker may be silent
+	transit     time.Duration // how long after began the function may have started
 	hasReported bool
 	heard       time.Time // of the worker
 	beaten      time.Time // when the last report with a beat came
@@ -211,6 +214,7 @@ func (s *StandIn) Adopt(token uint64, timeout time.Duration) {
 func (s *StandIn) begin(timeout time.Duration) {
 	now := time.Now()
 	s.timeout = timeout
+	s.transit = longestTransit
 	s.state = running
 	s.heard = now
 	s.beaten = now
@@ -289,9 +293,23 @@ func (s *StandIn) Checked() bool {
 	return time.Since(s.checked) <= TrustTime
 }
 
+// noteArrival takes the first report on a try that this stand-in has handed over. If that comes late, the try may have been held
+// up on its way, and the time limits must not count that. A stand-in that has adopted its try never learns the transit. mu is held.
+func (s *StandIn) noteArrival(now time.Time) {
+	due := work.ReportEvery
+	if s.Heartbeat > 0 {
+		due = min(due, s.Heartbeat/3)
+	}
+	s.transit = min(max(now.Sub(s.began)-due, 0), longestTransit)
+	s.beaten = s.beaten.Add(s.transit)
+	if s.follows != 0 {
+		delete(s.x.sequels, s.follows)
+	}
+}
+
 // checkAge stops a try that has run for too long. mu is held.
 func (s *StandIn) checkAge() {
-	switch age := time.Since(s.began); {
+	switch age := time.Since(s.began) - s.transit; {
 	case s.began.IsZero(), s.Lacking:
 	case s.Timeout > 0 && age-timeoutMargin >= s.Timeout:
 		s.stop(ErrTimeout)
