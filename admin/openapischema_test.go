@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"go/ast"
@@ -105,11 +106,15 @@ func (s *schemas) plain(t reflect.Type, of jsonObject) jsonObject {
 	return jsonObject{"$ref": "#/components/schemas/" + t.Name()}
 }
 
+// workNames keeps the released names of the report's body and answer, from which clients generate their types.
+var workNames = map[string]string{"WorkerReports": "WorkerReport", "WorkerReport": "WorkerSharedReport", "WorkRulings": "WorkRuling"}
+
 // name notes a struct among the named schemas.
 func (s *schemas) name(t reflect.Type, body bool) string {
 	name := strings.ToUpper(t.Name()[:1]) + t.Name()[1:]
 	if t.PkgPath() == reflect.TypeFor[work.Poll]().PkgPath() { // its names are short, and Failure travels both ways
 		name = map[bool]string{true: "Worker", false: "Work"}[body] + name
+		name = cmp.Or(workNames[name], name)
 	}
 	if have := s.named[name]; have != nil {
 		if have.body != body {

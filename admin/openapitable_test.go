@@ -210,7 +210,8 @@ func workOperations() []operation {
 		},
 		{
 			route: reportRoute, body: sends(work.Reports{}), needs: []string{"handle"}, replies: gives(work.Rulings{}),
-			about: "Send one every 2 seconds for each running try, and repeat the last until the verdict is done. A try fails after 30 seconds without one. A result has up to 1 MiB.",
+			about: "Send one every 2 seconds for each running try, and repeat the last until the verdict is done. " +
+				"A try fails after 30 seconds without one, or after its task's WorkerTimeout. A result has up to 1 MiB.",
 		},
 		{
 			route: commandRoute, body: sends(work.Command{}), needs: []string{"handle", "number", "command"}, replies: gives(work.Receipt{}),

@@ -99,5 +99,6 @@ func (f *Method) mayCall(c *Method) bool {
 }
 
 func (f *Method) errNotAllowed(name string) error {
-	return ringcore.Errorf(wire.Forbidden, "a worker's try of the task %q may not call %.255q: if it should, add that to the task's Allow on the nodes", f.name, name)
+	return ringcore.Errorf(wire.Forbidden, "a worker's try of the task %q may not call %.255q: if it should, add that to the task's Allow on the nodes",
+		f.name, name)
 }

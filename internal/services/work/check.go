@@ -135,7 +135,8 @@ func (r *Reports) Check() error {
 	}
 	switch {
 	case len(r.More) >= MaxReports || size > MaxValue:
-		return badRequest("the request has %d reports, with %d bytes of results: send at most %d, with %d bytes", 1+len(r.More), size, MaxReports, MaxValue)
+		return badRequest("the request has %d reports, with %d bytes of results: send at most %d, with %d bytes",
+			1+len(r.More), size, MaxReports, MaxValue)
 	case r.HasNext() && len(r.Tasks) == 0, len(r.Tasks) > MaxTasks, len(r.Queues) > MaxQueues:
 		return badRequest("the request has %d tasks and %d queues: with next, name 1 to %d tasks, and at most %d queues",
 			len(r.Tasks), len(r.Queues), MaxTasks, MaxQueues)

@@ -60,7 +60,7 @@ type Poll struct {
 	Lost   []string `json:"lost,omitempty"`   // the ids of earlier polls whose replies it will never use. Their tries start again at no cost
 
 	Hung    map[string]int    `json:"hung,omitempty"`    // by task, the functions that still run 10 s after they were told to stop, for operators
-	Ignored map[string]string `json:"ignored,omitempty"` // by task, an argument that the worker lacks, and without which a try has run since the last poll
+	Ignored map[string]string `json:"ignored,omitempty"` // by task, an unknown argument without which a try has run
 }
 
 // Assignment answers a poll.
