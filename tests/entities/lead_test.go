@@ -25,7 +25,7 @@ var (
 type terms struct {
 	open, begun atomic.Int32
 	broken      atomic.Bool
-	takes       time.Duration
+	slow        atomic.Bool
 }
 
 // roll counts the records of its partition in a field. Enrolling "refused" is undone.
@@ -57,7 +57,9 @@ func (r *roll) Lead(ctx context.Context, tx *ringcore.Tx) error {
 	r.terms.begun.Add(1)
 	r.terms.open.Add(1)
 	context.AfterFunc(ctx, func() { r.terms.open.Add(-1) })
-	time.Sleep(r.terms.takes)
+	if r.terms.slow.Load() {
+		time.Sleep(3 * time.Second)
+	}
 	tx.Ascend(nil, func([]byte, ringcore.Record) bool { r.count.Add(1); return true })
 	if r.terms.broken.Load() {
 		return errors.New("no index today")
@@ -73,6 +75,19 @@ func (w *terms) awaitOpen(t *testing.T, want int32) {
 		}
 		return nil
 	})
+}
+
+// awaitFirstLeads waits until no node tries its Lead any more, which would have leaders elected without the test's calls.
+func awaitFirstLeads(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	for _, n := range c.Nodes() {
+		testcluster.Eventually(t, n.Name()+" is ready", func() error {
+			if ready, checks := n.Admin().Ready(); !ready {
+				return fmt.Errorf("%+v", checks)
+			}
+			return nil
+		})
+	}
 }
 
 func TestLeadRebuildsFields(t *testing.T) {
@@ -91,6 +106,7 @@ func TestLeadRebuildsFields(t *testing.T) {
 			}
 			w.awaitOpen(t, 1)
 		}
+		awaitFirstLeads(t, c)
 		check("the start")
 		begun := w.begun.Load()
 		if check("nothing"); w.begun.Load() != begun {
@@ -107,6 +123,7 @@ func TestLeadRebuildsFields(t *testing.T) {
 		check("an undone command and a failed Lead")
 
 		failOver(c, "k", replicas)
+		awaitFirstLeads(t, c)
 		check("a power failure")
 
 		if replicas > 1 {
@@ -132,8 +149,14 @@ func TestLeadRebuildsFields(t *testing.T) {
 
 // A leader does not hand over because requests wait for its Lead: the next one would take as long.
 func TestSlowLead(t *testing.T) {
-	w := terms{takes: 3 * time.Second}
+	var w terms
 	testcluster.Simulate(t, 3, config(3, w.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		awaitFirstLeads(t, c)
+		c.SettledLeaderOf(service, "", "k")
+		_, err := enrol.Do(t.Context(), c.Node(0), "k", "refused") // so that Lead is due again
+		c.WantError(err, "not this one")
+		w.begun.Store(0)
+		w.slow.Store(true)
 		testcluster.ForEach(t, 4, func(int) error {
 			for range 100 {
 				if _, err := size.Do(t.Context(), c.Node(0), "k", none{}); err == nil {
