@@ -56,6 +56,7 @@ func (n *Node) Err() error { return n.inner().Err() }
 //   - shuts the servers down, which lets their requests finish;
 //   - if requests are still open after three seconds, ends the subscriptions that they may be waiting for: [Node.Follow], a
 //     workflow's Result and a watcher of keys return [ErrClosed];
+//   - lets WhileLeading resign on other nodes, if their partitions have no majority without this one;
 //   - closes the node.
 //
 // The order is different if no other node can take over, as in a cluster of one node, because open requests may be
@@ -71,14 +72,15 @@ func (n *Node) Err() error { return n.inner().Err() }
 // that fails, it stops the node as above, and returns the reason.
 //
 // When ctx ends, Shutdown stops waiting and closes everything. So do not pass the context that a stop signal has
-// cancelled. Shutdown returns an error if it had to interrupt tasks or requests, or if the node had already stopped
-// because of a failure.
+// cancelled. Shutdown returns an error if it had to interrupt tasks or requests, if a call of WhileLeading has returned
+// another error than its context's while it resigned, or if the node had already stopped because of a failure.
 func (n *Node) Shutdown(ctx context.Context, servers ...*http.Server) error {
 	return n.inner().Shutdown(ctx, servers)
 }
 
 // Close stops the node, after Config.ShutdownDelay, and waits for its goroutines. Its data stays.
 // It interrupts running tasks, which are then tried again, and calls of WhileLeading; [Node.Shutdown] lets them finish.
+// After a [Node.Drain], it lets WhileLeading resign on other nodes, as Shutdown does.
 func (n *Node) Close() error {
 	n.inner().AwaitWithdrawal()
 	return n.inner().Close()

@@ -34,9 +34,10 @@ type LeadingWorker interface {
 	//
 	// It must return when either of two things happens:
 	//
-	//   - [Leadership.Resigning] is closed, before a planned change of leader. ctx is still valid, and the change waits.
-	//   - ctx ends. The replica has lost the lead without warning, the service is paused, the node is closed, or the vnode
-	//     is being replaced, as after a command that is rolled back; see [Vnode].
+	//   - [Leadership.Resigning] is closed, before anything planned ends it. ctx is still valid, and the event waits. Save what
+	//     is only in memory now, and return the error if that fails.
+	//   - ctx ends. The replica has lost the lead without warning, the node is closed, or the vnode is being replaced, as after
+	//     a command that is rolled back; see [Vnode]. The node logs and counts that the vnode's memory is lost.
 	//
 	// If it returns or panics at another time, the cluster's status warns, and it is called again on the same vnode value,
 	// after a pause that grows from 0.1 to 30 seconds. If it has not returned 10 seconds after ctx has ended, it is
@@ -86,9 +87,10 @@ func (l *Leadership) KeyIn(bucket string) []byte {
 // A token needs all 64 bits, so do not store it as a floating-point number.
 func (l *Leadership) Token() uint64 { return l.tenure().Token }
 
-// Resigning returns a channel that is closed before a planned change of leader: a drain, a shutdown, a hand-over to a
-// preferred replica, a move, a leave, a resize or a demotion. The change waits until WhileLeading has returned, for at most
-// Config.TaskGrace, after which its context ends. If the change does not happen after all, WhileLeading is called again.
+// Resigning returns a channel that is closed before anything planned ends WhileLeading, such as a drain, a stop, a hand-over, a
+// move or a resize. The event waits until WhileLeading has returned, for at most Config.TaskGrace, after which its context ends. A
+// pause, a purge, a forced change and a change of replicas wait for at most 3 seconds. If the replica still leads afterwards,
+// WhileLeading is called again.
 //
 // The partition serves all calls meanwhile, so WhileLeading can save its memory with a last command. Other callers' commands
 // may follow that one, and must then store their data themselves.
@@ -103,7 +105,8 @@ func (l *Leadership) Command(ctx context.Context, service string, call wire.Call
 	if err := l.ended(); err != nil {
 		return nil, err
 	}
-	return l.tenure().Caller.Command(ctx, service, call)
+	reply, err := l.tenure().Caller.Command(ctx, service, call)
+	return reply, l.explain(err)
 }
 
 // Query is ringcore.Node.Query.
@@ -111,7 +114,8 @@ func (l *Leadership) Query(ctx context.Context, service string, call wire.Call) 
 	if err := l.ended(); err != nil {
 		return nil, err
 	}
-	return l.tenure().Caller.Query(ctx, service, call)
+	reply, err := l.tenure().Caller.Query(ctx, service, call)
+	return reply, l.explain(err)
 }
 
 // Cover is ringcore.Node.Cover.
@@ -119,12 +123,24 @@ func (l *Leadership) Cover(ctx context.Context, service string, body []byte, o c
 	if err := l.ended(); err != nil {
 		return covering.CoverResult{}, err
 	}
-	return l.tenure().Caller.Cover(ctx, service, body, o, emit)
+	result, err := l.tenure().Caller.Cover(ctx, service, body, o, emit)
+	return result, l.explain(err)
 }
 
 func (l *Leadership) ended() error {
 	if why := l.tenure().Ctx.Err(); why != nil {
-		return fmt.Errorf("%w: %w", errLeadershipEnded, why)
+		return l.explain(fmt.Errorf("%w: %w", errLeadershipEnded, why))
 	}
 	return nil
+}
+
+// explain adds to a call's error why WhileLeading was interrupted, if it was.
+func (l *Leadership) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	if why := l.tenure().Interruption(); why != nil {
+		return fmt.Errorf("%w; %w", err, why)
+	}
+	return err
 }

@@ -9,8 +9,10 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/services/keyview"
 	"github.com/ringcore/ringcore/internal/services/migrate"
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/walk"
 	"github.com/ringcore/ringcore/internal/tracing"
@@ -69,6 +71,12 @@ func (m *migrations) Purge(ctx context.Context, service, bucket, key string) err
 	if role := c.Meta.Ring().Policy.RoleOf(service); role != ring.Primary {
 		return wire.Errorf(wire.Refused, "this cluster's role is %s, so it takes no writes: see ringcore standby status", role)
 	}
+	// The purge replaces the vnode, whose fields may hold the key. What WhileLeading saves of it before is purged too.
+	scope := resignation.Scope{Service: service, Partitions: []ring.Partition{c.Meta.Ring().Locate(bucket, []byte(key))}}
+	return c.Vnodes.AfterResigning(ctx, scope, func() error { return m.purge(ctx, c, service, bucket, key) })
+}
+
+func (m *migrations) purge(ctx context.Context, c *view.Cluster, service, bucket, key string) error {
 	stored, err := m.node.operator.ViewKey(ctx, service, bucket, key, keyview.Position{})
 	if err != nil {
 		return err

@@ -45,6 +45,10 @@ type Node struct {
 
 	startPauses atomic.Pointer[[]string] // see pausedAtStart
 
+	resigned    atomic.Bool // Resign was called
+	othersAsked sync.Once   // see letOthersResign
+	failedSaves failedSaves
+
 	kvOnce sync.Once
 	kv     *kv.KV // one for all callers, whose watchers share their polls
 

@@ -3,10 +3,13 @@ package node
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
@@ -56,7 +59,15 @@ func (c *core) convert(locks *kv.LockBarrier) error {
 	if !c.n.cfg.WithoutKV && !locks.Open(policy, func() [][]byte { return lockProbe().Values(c.vnodes()) }) {
 		return errors.New("transactions from before the change still hold locks")
 	}
-	return c.proposePolicy(metadata.Converted(c.self.ID, basis))
+	propose := func() error { return c.proposePolicy(metadata.Converted(c.self.ID, basis)) }
+	if lowersReplicas(policy) { // the last node to report makes the lower count take effect, which may depose all leaders
+		return c.vnodes().AfterResigning(c.ctx, resignation.Scope{}, propose)
+	}
+	return propose()
+}
+
+func lowersReplicas(policy *ring.Policy) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(policy.Services)), func(count ring.Count) bool { return count.Next > 0 })
 }
 
 // registerServices records the replica counts of new services in the metadata, so that nodes which join

@@ -24,16 +24,18 @@ const (
 // Shutdown implements ringcore.Node.Shutdown.
 func (n *Node) Shutdown(ctx context.Context, servers []*http.Server) error {
 	servers = slices.DeleteFunc(slices.Clone(servers), func(srv *http.Server) bool { return srv == nil })
+	n.failedSaves.begin()
 	stopServing := n.drainAndFinish
 	if n.cfg.LeaveOnStop {
 		stopServing = n.finishAndLeave
 	}
 	requestsErr := stopServing(ctx, servers)
 	tasksErr := n.awaitLastTasks(ctx)
+	n.letOthersResign(ctx)
 	stop := context.AfterFunc(ctx, n.handlers.ShortenGrace)
 	defer stop()
 	_ = n.Close() // Err returns its error, or the failure that has preceded it
-	return errors.Join(requestsErr, tasksErr, n.Err())
+	return errors.Join(requestsErr, tasksErr, n.failedSaves.err(), n.Err())
 }
 
 func (n *Node) drainAndFinish(ctx context.Context, servers []*http.Server) error {
@@ -58,17 +60,6 @@ func (n *Node) finishAndLeave(ctx context.Context, servers []*http.Server) error
 	leaveErr := n.LeaveOnStop(ctx, limit)
 	n.drain(ctx)
 	return errors.Join(requestsErr, leaveErr)
-}
-
-// Resign has the running calls of WhileLeading return, for a stop that does not wait for tasks.
-func (n *Node) Resign(ctx context.Context) error {
-	c := n.core.Load()
-	if c == nil || c.tries.Leading() == 0 {
-		return nil
-	}
-	c.tries.Hold(true)
-	c.vnodes().WakeDeferred()
-	return c.tries.AwaitResignation(ctx)
 }
 
 // WindDown begins a graceful stop, for Shutdown and for package cli. It fails the readiness probe, calls drain, and has the

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"net"
 )
@@ -39,6 +40,7 @@ func (n *Node) stop() {
 
 // Close stops the node and waits for all that it runs. Its data stays.
 func (n *Node) Close() error {
+	n.letOthersResign(context.Background())
 	if !n.closing.Swap(true) {
 		n.handlers.Hurry()
 		n.lifecycle.Lock()

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -40,6 +41,11 @@ func (c *core) othersWithLimits() []ring.NodeID {
 func (c *core) askForTries(ctx context.Context, member ring.NodeID, q tries.Question) (a tries.Answer, err error) {
 	err = c.askMember(ctx, member, &view.Question{What: "tries", Tries: q}, &a)
 	return a, err
+}
+
+func (c *core) askToResign(ctx context.Context, member ring.NodeID, r resignation.Request) (running int, err error) {
+	err = c.askMember(ctx, member, &view.Question{What: "resign", Resign: r}, &running)
+	return running, err
 }
 
 func (c *core) askForPermits(ctx context.Context, member ring.NodeID, r *permits.Request) (reply permits.Reply, err error) {

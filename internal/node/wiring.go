@@ -301,6 +301,8 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Caller:        c.n,
 		Serves:        func() bool { return c.n.core.Load() == c && c.n.whyNotServing() == "" },
 		Paused:        c.brake.paused,
+		AskToResign:   c.askToResign,
+		SaveFailed:    c.n.failedSaves.note,
 		Handlers:      c.n.handlers,
 		Draining:      c.meta.Draining,
 		PeerDraining:  func(id ring.NodeID) bool { return c.meta.State().Draining(id) },

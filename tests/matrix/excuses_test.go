@@ -22,6 +22,8 @@ var excuses = []excuse{
 		leaderless := strings.HasPrefix(c.text, "quorum-") || strings.HasPrefix(c.text, "switching-")
 		return leaderless && tr.leastReplicas == 1 && tr.has(func(row disturbance.Row) bool { return row.Splits })
 	}},
+	// It assumes that a command writes, and one that only changes memory may be repeated when its reply is lost.
+	{"2", []string{"memory"}, []symptom{isDoubled}, func(tr *trial, _ complaint) bool { return tr.has(mayCostMemory) }},
 	// It assumes that a task's node reaches others which can store its result.
 	{"59", []string{"tasks", "limits"}, []symptom{isRepeated}, inCellsWith("stops host by host", "rollback to a release without the services")},
 	// It assumes release 5 or later, and the hold stands for release 4.

@@ -31,6 +31,7 @@ const meterBook book = "tallies"
 
 var (
 	count      = typed.Command[int, none]{Service: string(meterBook), Name: "count"}
+	note       = typed.Command[none, none]{Service: string(meterBook), Name: "note"}
 	openBuffer = typed.Command[none, none]{Service: string(meterBook), Name: "open"}
 	saveBuffer = typed.Command[none, none]{Service: string(meterBook), Name: "save"}
 )
@@ -61,7 +62,7 @@ func (m *meter) services(release disturbance.Release, process *testcluster.Proce
 			m.holders[number] = process
 			return none{}, nil
 		}
-		b.Methods = append(meterBook.methods(), count.By(onCount), openBuffer.By(b.onOpen), saveBuffer.By(b.onSave))
+		b.Methods = append(meterBook.methods(), count.By(onCount), note.By(onNote), openBuffer.By(b.onOpen), saveBuffer.By(b.onSave))
 		return b
 	}}}
 }
@@ -71,6 +72,10 @@ func (b *buffer) Lead(context.Context, *ringcore.Tx) error {
 		return errors.New("this release cannot lead")
 	}
 	return nil
+}
+
+func onNote(tx *ringcore.Tx, _ none) (none, error) {
+	return none{}, typed.Records[bool]{}.Put(tx, tx.Key(), true)
 }
 
 func (b *buffer) onOpen(*ringcore.Tx, none) (none, error) {
@@ -120,6 +125,13 @@ func (m *meter) start() {
 		m.send(key)
 	}
 	m.every(500*time.Millisecond, func() { m.send(testcluster.Pick(m.rand, m.keys)) })
+	// Replicas apply a write at different times. A handoff must not take that difference for news.
+	m.every(100*time.Millisecond, func() {
+		_ = m.call(func(ctx context.Context, on *node.Node) error {
+			_, err := note.Do(ctx, on, "note of "+testcluster.Pick(m.rand, m.keys), none{})
+			return err
+		})
+	})
 }
 
 func (m *meter) judge() []complaint {
@@ -170,12 +182,12 @@ func (m *meter) save(key string) error {
 // command that fails or blocks its partition.
 func mayCostMemory(row disturbance.Row) bool {
 	elsewhere := row.Hits == disturbance.Worker || row.Kind == disturbance.Outages
-	return !row.Planned && !elsewhere && row.Name != disturbance.Named("a caller's timeout").Name
+	timeouts := []string{"a caller's timeout", "a caller's timeout in a slow command", "hot key"} // of commands that write nothing
+	isTimeout := slices.ContainsFunc(timeouts, func(name string) bool { return row.Name == disturbance.Named(name).Name })
+	return !row.Planned && !elsewhere && !isTimeout
 }
 
-// hasReported reports whether a node has warned of the service's memory, or of its WhileLeading, since a time.
+// hasReported reports whether a node has logged a loss of the service's memory since a time.
 func (m *meter) hasReported(holder *testcluster.Process, since time.Time) bool {
-	return slices.ContainsFunc([]string{"memory", "WhileLeading"}, func(subject string) bool {
-		return m.alarms.first(since, "log: ", "node="+holder.Node, string(meterBook), subject) != ""
-	})
+	return m.alarms.first(since, "log: ", "node="+holder.Node, string(meterBook), "only in memory is lost", "cause=") != ""
 }

@@ -143,6 +143,16 @@ job-nodes() { ## metadata propagation and idle cost with 10, 25 and 50 nodes; id
 	tests 'Test(ManyNodes|IdleNodes)' ./metadata ./cli/e2e
 }
 
+job-owned-memory() { ## real processes keep data in memory through replacements, stops, an upgrade and timeouts; needs Linux; COUNT=200 ONLY=Stops
+	local release=${releases[${#releases[@]} - 1]} program=internal/testkit/inmemory
+	"$GO" build -o "$RINGCORE_TEST_PROGRAMS/inmemory" "./$program"
+	checkout "$release"
+	copy-into "$release" "$program"
+	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-inmemory" "./$program"
+	"$GO" test -vet=off -c -o "$work/test" ./tests/leading
+	on-loopback "$work/test" -test.v -test.timeout 0 -test.run "^TestSoak${ONLY:-}"
+}
+
 job-lots() { ## real processes: timers close lots and messages credit wallets, each once, through kill -9, a join and a leave; COUNT=100000
 	build-lots
 	tests TestSoakLots ./cli/e2e

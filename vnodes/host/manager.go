@@ -134,6 +134,7 @@ func (m *Manager) compose() (err error) {
 	m.rounds = cut.New(m.slots, m.groups, m.hints)
 	m.deferred = deferred.New(m.slots)
 	m.leading = leading.New(m.slots, m.groups)
+	m.groups.AfterResigning = m.leading.AfterResigning
 	m.registerWitness() // last, so that it sees the writes which other observers add
 	m.handoffs = handoff.New(handoff.Needs{
 		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Hints: m.hints,

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/internal/services/unknownfields"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -96,7 +97,36 @@ func commit(ctx context.Context, c *view.Cluster, st *metadata.State, cmd metada
 			return err
 		}
 	}
-	return damaging(c, "", mayLoseWrites(st, cmd.Changes, acceptLoss), func() error { return c.Meta.Propose(ctx, cmd) })
+	return damaging(c, "", mayLoseWrites(st, cmd.Changes, acceptLoss), func() error { return propose(ctx, c, st, cmd.Changes, cmd) })
+}
+
+// propose proposes cmd, which makes changes in st. If those depose leaders, their calls of WhileLeading resign first.
+func propose(ctx context.Context, c *view.Cluster, st *metadata.State, changes []metadata.Change, cmd metadata.Command) error {
+	act := func() error { return c.Meta.Propose(ctx, cmd) }
+	deposed := deposedBy(st, changes)
+	if len(deposed) == 0 {
+		return act()
+	}
+	return c.Vnodes.AfterResigning(ctx, resignation.Scope{Partitions: deposed}, act)
+}
+
+// deposedBy returns the partitions whose leaders may have to step down at once when changes are committed.
+func deposedBy(st *metadata.State, changes []metadata.Change) (deposed []ring.Partition) {
+	for p, a := range st.Ring.Assignments {
+		deposes := func(change metadata.Change) bool {
+			switch {
+			case change.Forces():
+				return slices.ContainsFunc(a.Replicas, func(x ring.Replica) bool { return x.Node == change.Node })
+			case change.Kind == metadata.ChangeReplicas: // the others add and drop replicas one by one
+				return st.Ring.N == 1
+			}
+			return change.Kind == metadata.ChangeService
+		}
+		if slices.ContainsFunc(changes, deposes) {
+			deposed = append(deposed, ring.Partition(p))
+		}
+	}
+	return deposed
 }
 
 // changeOf converts req to a change. It checks what the metadata cannot: the reachability of

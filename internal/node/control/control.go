@@ -37,6 +37,8 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 		return c.Permits.Serve(ctx, &q.Permits)
 	case "workers":
 		return c.Workers.Serve(ctx, q.Workers)
+	case "resign":
+		return c.Newest().Vnodes.AnswerResignation(ctx, q.Resign)
 	case "running":
 		return c.Tries.Running() + c.Tries.Leading(), nil
 	case "suspend":

@@ -40,7 +40,8 @@ func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
 			}
 		}
 		err = commitWithLeaderZones(ctx, c, st, func() error {
-			return damaging(c, "", mayLoseWrites(st, st.Plan, accepted), func() error { return c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash())) })
+			act := func() error { return propose(ctx, c, st, st.Plan, metadata.CommitPlan(st.PlanHash())) }
+			return damaging(c, "", mayLoseWrites(st, st.Plan, accepted), act)
 		})
 		if err == nil {
 			awaitSettings(ctx, c, st.Plan...)

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -36,10 +37,11 @@ type Question struct {
 	Events  *eventLog  `json:"events,omitempty"`  // record
 	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
 
-	Tries    tries.Question    `json:"tries,omitzero"`
-	Permits  permits.Request   `json:"permits,omitzero"`
-	Workers  *exchange.Request `json:"workers,omitempty"`
-	Pressure pressure.Report   `json:"pressure,omitzero"`
+	Tries    tries.Question      `json:"tries,omitzero"`
+	Resign   resignation.Request `json:"resign,omitzero"`
+	Permits  permits.Request     `json:"permits,omitzero"`
+	Workers  *exchange.Request   `json:"workers,omitempty"`
+	Pressure pressure.Report     `json:"pressure,omitzero"`
 }
 
 // Responder gives this node's answer to a Question.

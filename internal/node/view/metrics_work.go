@@ -27,6 +27,11 @@ func (c *Cluster) workMetrics() (all []admin.Metric) {
 		m.Labels = map[string]string{"service": svc.Name}
 		all = append(all, m)
 	}
+	for kind, losses := range c.Vnodes.MemoryLosses() {
+		m := counter("memory_losses_total", "Times that a vnode with WhileLeading has lost its memory without having resigned.", float64(losses))
+		m.Labels = map[string]string{"service": kind.Service, "cause": string(kind.Cause)}
+		all = append(all, m)
+	}
 	all = append(all, c.ownRemote().metrics(remote)...)
 	return append(all, runMetrics(c.Tally.Runs())...)
 }

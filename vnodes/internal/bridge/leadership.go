@@ -28,7 +28,15 @@ type Tenure struct {
 	Key       string
 	Token     uint64
 	Resigning <-chan struct{}
+
+	Interruption func() *Interruption // why Ctx has ended; nil while it has not
 }
+
+// Interruption is a part of the error of each call through a Leadership that fails after its context has ended. A last command
+// that is undone ends the context itself, and its caller would otherwise learn only of that.
+type Interruption struct{ Cause, Text string }
+
+func (i *Interruption) Error() string { return "WhileLeading was interrupted, because " + i.Text }
 
 // NewLeadership returns the Leadership of t.
 func NewLeadership(t Tenure) *Leadership { return &Leadership{t} }

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -75,6 +76,10 @@ type Config struct {
 
 	// Caller makes the calls of a vnodes.Leadership. Only a service with WhileLeading needs it.
 	Caller bridge.Caller
+	// AskToResign returns the result of Manager.AnswerResignation on another node. If it is nil, no other node is asked.
+	AskToResign resignation.Call
+	// SaveFailed is told the error of a call of WhileLeading that was asked to resign. It may be nil.
+	SaveFailed func(error)
 	// Serves reports whether Caller takes calls; always if nil.
 	Serves func() bool
 

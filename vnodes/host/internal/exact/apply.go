@@ -66,7 +66,7 @@ func (g *group) apply() {
 		return
 	}
 	batch := g.unapplied.overlay.UpTo(commit.Index)
-	serves := g.view.leading != 0 && g.renewed.Load() == g.view.leading // then the service's code already knows these writes
+	serves := g.serves()
 	g.applying = commit.Index
 	g.mu.Unlock()
 
@@ -188,4 +188,17 @@ func LoggedRecord(v *slot.Vnode, key []byte) (vnodes.Record, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.unapplied.overlay.Find(key)
+}
+
+// Unseen implements slot.Log.
+func (g *group) Unseen(writes []storage.Write) []storage.Write {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.serves() || len(g.unapplied.overlay) == 0 {
+		return writes
+	}
+	return slices.DeleteFunc(slices.Clone(writes), func(w storage.Write) bool {
+		logged, ok := g.unapplied.overlay.Find(w.Key)
+		return ok && logged.Stamp.Compare(w.Record.Stamp) >= 0
+	})
 }

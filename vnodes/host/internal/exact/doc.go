@@ -16,6 +16,7 @@
 //	logstore.go   one store for the logs of all groups
 //	ticks.go      when busy groups are ticked; idle.go lets the others sleep
 //	timers.go     what a tick does; election.go and handover.go say who leads
+//	clearance.go  a replica without its log lets WhileLeading resign before it deposes the leader
 //	waits.go      how long a replica waits for others; congestion.go says what a full link changes
 //	snapshot.go   a follower that lacks dropped entries copies the leader's newer records
 //	transfer.go   how a log follows a move, an add and a drop

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // mayLead reports whether this replica has all its records, and is not about to move to another node.
@@ -133,6 +134,10 @@ func (g *group) campaign(now time.Duration) {
 	if !g.mayCampaign(now) {
 		return
 	}
+	cleared := g.isCleared(now)
+	if !cleared {
+		return
+	}
 	free := g.inquire(now)
 	if !free {
 		return
@@ -203,7 +208,7 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	g.missed.forget(&g.set.missedBytes)
 	g.term.end()
 	if duty := g.v.Duty(); duty != nil {
-		duty.LeadChanged()
+		duty.LeadChanged(slot.Loss{Cause: slot.LeaderChanged})
 	}
 	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+g.set.successorWait(); {
 	case g.core.Leads():

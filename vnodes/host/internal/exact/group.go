@@ -78,9 +78,11 @@ type group struct {
 	merge     recordMerge
 	missed    missed
 	term      term
+	clearance clearance
 	spare     spareChoice
 	accounted int // how many bytes this group has added to Groups.keptBytes
 
+	sole    bool              // commands bypass the log; only the worker uses it
 	request consensus.Request // the buffer into which Handle parses requests; only the worker uses it
 }
 
@@ -117,6 +119,9 @@ func (g *group) UserReplaced() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.inherited = g.core.Last()
+	if g.sole {
+		g.renewed.Store(0) // the new one does not read the log, and must be told of its writes
+	}
 }
 
 // Configure sets the group's members from the slot's gate, which says what the slot may do at present. While the slot
@@ -127,9 +132,11 @@ func (g *group) Configure(to *slot.Gate) {
 	if to.Voting != nil && to.Decide(admission.Vote).Runs() {
 		c = to.Voting.Config
 	}
-	if to.Voting != nil && to.Voting.Sole && g.renewed.Swap(0) != 0 {
-		g.v.MarkStale() // the service's cached state may be old: another replica may have led meanwhile
+	sole := to.Voting != nil && to.Voting.Sole
+	if sole && !g.sole {
+		g.becomeSole()
 	}
+	g.sole = sole
 	g.advance(func() {
 		g.core.Configure(c)
 		g.core.LacksRecords = to.Unproven
@@ -137,6 +144,25 @@ func (g *group) Configure(to *slot.Gate) {
 		g.core.Fitness = g.fitness(g.uptime())
 	})
 }
+
+// becomeSole has the service's vnode replaced when commands begin to bypass the log, since the context of its Lead belongs to a
+// term of the log. A leader's vnode is up to date, so it may save its memory first. It runs on the vnode's worker.
+func (g *group) becomeSole() {
+	g.mu.Lock()
+	serves := g.serves()
+	g.mu.Unlock()
+	if serves {
+		g.v.Retire(slot.ReplicasChanged)
+		return
+	}
+	if prepared := g.renewed.Swap(0); prepared != 0 { // another replica may have led meanwhile
+		g.v.MarkStale(slot.Loss{Cause: slot.ReplicasChanged})
+	}
+}
+
+// serves reports whether this replica leads, and the service's vnode has been prepared for that term. The vnode then knows all
+// writes of the log. mu is held.
+func (g *group) serves() bool { return g.view.leading != 0 && g.renewed.Load() == g.view.leading }
 
 // workSoon has the worker call work.
 func (g *group) workSoon() {

@@ -22,7 +22,9 @@ const Capability = "exact"
 // of a partition.
 type Groups struct {
 	*env.Env
-	Merge MergeFunc // the host sets it before Start
+	// The host sets these before Start.
+	Merge          MergeFunc
+	AfterResigning ResignFunc
 
 	slots    *slot.Table
 	store    *logStore
@@ -39,6 +41,7 @@ type Groups struct {
 	missedBytes atomic.Int64 // the size of the keys that leaders remember for lagging followers; see missed
 	counts      groupCounts
 	proposals   proposals
+	seekers     seekers
 	stride      atomic.Int64 // a busy group that is not urgent gets one tick in this many; see period
 
 	rejoining sync.Map // the slots that have not caught up since the start

@@ -256,8 +256,9 @@ func (g *group) command(w waiter, term uint64, view *overlay.View) {
 	}
 	data := entryData(o, c.Writes)
 	if len(data) > consensus.MaxData {
-		g.v.MarkStale()
-		g.FailErr(r, wire.Errorf(wire.TooLarge, "the command writes %d bytes, and at most %d are replicated at once: split it", len(data), consensus.MaxData))
+		err := wire.Errorf(wire.TooLarge, "the command writes %d bytes, and at most %d are replicated at once: split it", len(data), consensus.MaxData)
+		g.v.MarkStale(slot.Loss{Cause: slot.FailedCommand, Key: r.Call.Key, Err: err})
+		g.FailErr(r, err)
 		return
 	}
 	g.finish(w, term, max(c.Latest, c.Expired), data)

@@ -5,6 +5,8 @@
 //	duty.go      one vnode's state: whether a call runs, and what keeps the next from beginning
 //	tenure.go    one call, from the commit of its token until it has returned or is abandoned
 //	caller.go    the calls that it makes through its Leadership
+//	memory.go    whether the vnode's memory is saved, and the report of its loss
+//	requests.go  asks all members to resign before a planned event, and answers them
 //	search.go    has a leader elected where there is none
 //	results.go   how the hook Lead has ended in this node's slots, for the status and the readiness check
 //

@@ -1,10 +1,12 @@
 package leading
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
@@ -18,8 +20,10 @@ type duty struct {
 
 	mu        sync.Mutex // guards the fields below; in the lock order it comes after that of the slot's log
 	current   *tenure    // nil between two
+	memory    memory
 	holds     int        // see Hold
 	yieldsTo  time.Time  // see Resign
+	retires   slot.Cause // see Retire; empty unless that waits for the current tenure
 	notBefore time.Time  // the earliest beginning of the next tenure
 
 	// Only the goroutine of the current tenure uses these.
@@ -35,21 +39,22 @@ func dutyOf(v *slot.Vnode) *duty {
 	return slot.StateOf[duty](v)
 }
 
-// review begins a tenure on a replica that leads, or has it resign if the node is about to stop. It reports whether there
-// is nothing to wait for.
+// review begins a tenure on a replica that leads, or has it resign if this node or another is about to take the lead away. It
+// reports whether there is nothing to wait for.
 func (d *duty) review() (atRest bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	tries := d.part.env.Tries
+	requested := d.part.isRequested(d.v)
 	if d.current != nil {
-		if tries.Held() {
+		if requested || tries.Held() {
 			d.current.resign()
 		}
 		return true
 	}
 	now := time.Now()
-	held := d.holds > 0 || d.part.holds.Load() > 0 || d.part.closed.Load()
-	if held || now.Before(d.yieldsTo) || now.Before(d.notBefore) {
+	held := requested || d.holds > 0 || d.part.holds.Load() > 0 || d.part.closed.Load()
+	if held || now.Before(d.yieldsTo) || now.Before(d.notBefore) || !d.part.canSave(d.v) {
 		return false
 	}
 	allowed := tries.BeginLeading()
@@ -67,9 +72,32 @@ func (d *duty) review() (atRest bool) {
 	return true
 }
 
+// pause has the current tenure resign, because its service is paused. A pause is an operator's brake, so the grace is short. It
+// reports whether there is nothing to wait for. d may be nil.
+func (d *duty) pause() (atRest bool) {
+	t := d.tenure()
+	if t == nil || t.ctx.Err() != nil {
+		return true
+	}
+	t.resign()
+	grace := min(resignation.ShortGrace, t.Tries.Grace())
+	if time.Since(*t.askedAt.Load()) < grace {
+		return false
+	}
+	t.endGrace(grace, "a pause")
+	return true
+}
+
 // finish notes that the current tenure is over, and that the next must wait for pause.
 func (d *duty) finish(pause time.Duration) {
 	d.mu.Lock()
+	for d.retires != "" { // before the next tenure can begin
+		cause := d.retires
+		d.retires = ""
+		d.mu.Unlock()
+		d.v.MarkStale(slot.Loss{Cause: cause})
+		d.mu.Lock()
+	}
 	d.current = nil
 	d.notBefore = time.Now().Add(pause)
 	d.mu.Unlock()
@@ -90,13 +118,6 @@ func (d *duty) resigned() bool {
 	return t == nil || t.released.Load()
 }
 
-// interrupt ends the context of the current tenure, if any. d may be nil.
-func (d *duty) interrupt() {
-	if t := d.tenure(); t != nil {
-		t.cancel()
-	}
-}
-
 // Resign implements slot.Duty.
 func (d *duty) Resign(stayAway time.Duration) (done bool) {
 	d.mu.Lock()
@@ -109,6 +130,20 @@ func (d *duty) Resign(stayAway time.Duration) (done bool) {
 	}
 	d.current.resign()
 	return d.current.released.Load()
+}
+
+// Retire implements slot.Duty.
+func (d *duty) Retire(cause slot.Cause) {
+	d.mu.Lock()
+	t := d.current
+	if t != nil {
+		d.retires = cmp.Or(d.retires, cause)
+		t.resign()
+	}
+	d.mu.Unlock()
+	if t == nil {
+		d.v.MarkStale(slot.Loss{Cause: cause})
+	}
 }
 
 // Hold implements slot.Duty.
@@ -125,16 +160,32 @@ func (d *duty) Hold() (release func()) {
 }
 
 // LeadChanged implements slot.Duty.
-func (d *duty) LeadChanged() {
-	d.interrupt()
+func (d *duty) LeadChanged(loss slot.Loss) {
+	d.interrupt(loss)
 	d.part.Wake()
 }
 
-// Outdated implements slot.Duty. A tenure that has no vnode yet goes on: its own claim may be replacing one.
-func (d *duty) Outdated() {
-	if t := d.tenure(); t != nil && t.bound.Load() {
-		t.cancel()
+// interrupt ends the context of the current tenure, if any, because the vnode will not lead again. d may be nil.
+func (d *duty) interrupt(loss slot.Loss) {
+	if d == nil {
+		return
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.current != nil {
+		d.current.interrupt(loss)
+	}
+	d.loseMemory(loss)
+}
+
+// Outdated implements slot.Duty. A tenure that has no vnode yet goes on: its own claim may be replacing one.
+func (d *duty) Outdated(loss slot.Loss) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.current != nil && d.current.bound.Load() {
+		d.current.interrupt(loss)
+	}
+	d.loseMemory(loss)
 }
 
 // AwaitReturn implements slot.Duty.

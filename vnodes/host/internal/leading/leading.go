@@ -42,6 +42,9 @@ type Part struct {
 	holds  atomic.Int32 // see Hold
 	closed atomic.Bool  // see Interrupt
 
+	requests requests
+	losses   lossCounts
+
 	searches map[service.VnodeID]*search // only run uses it
 }
 
@@ -85,6 +88,7 @@ func (l *Part) observe(v *slot.Vnode) slot.Observer {
 func (l *Part) Start() {
 	if len(l.services) > 0 {
 		l.env.Tasks.Go(l.run)
+		l.env.Tasks.Go(l.withdrawStop)
 	}
 }
 
@@ -122,11 +126,14 @@ func (l *Part) reviewAll() (atRest bool) {
 	serves := r.Epoch != 0 && l.env.Config.Serves()
 	atRest = serves
 	for _, svc := range l.services {
-		allowed := serves && !l.env.Config.Paused(svc.ID) && l.env.Rings.Ring().Policy.RoleOf(svc.Name) == ring.Primary
+		paused := l.env.Config.Paused(svc.ID)
+		allowed := serves && l.env.Rings.Ring().Policy.RoleOf(svc.Name) == ring.Primary
 		for p := range ring.Partition(r.Q()) {
 			switch {
 			case !allowed:
-				dutyOf(l.slots.Get(svc, p)).interrupt()
+				dutyOf(l.slots.Get(svc, p)).interrupt(slot.Loss{Cause: slot.NotServed})
+			case paused:
+				atRest = dutyOf(l.slots.Get(svc, p)).pause() && atRest
 			case svc.PlacedOn(r, p, l.env.Node):
 				atRest = l.review(svc, p) && atRest
 			}
@@ -184,7 +191,7 @@ func (l *Part) Resigned() bool {
 func (l *Part) Interrupt() {
 	l.closed.Store(true)
 	for _, d := range l.duties() {
-		d.interrupt()
+		d.interrupt(slot.Loss{Cause: slot.NodeClosed})
 	}
 	ctx, cancel := context.WithTimeout(l.env.Ctx, returnTime)
 	defer cancel()

@@ -45,25 +45,47 @@ type tenure struct {
 	v    *slot.Vnode
 
 	ctx       context.Context
-	cancel    context.CancelFunc
-	resign    func() // closes resigning
-	resigning chan struct{}
-	returned  chan struct{} // closed when the call has returned, or will not begin
+	cancel    context.CancelFunc // a call that may be running is cancelled only by interrupt
+	resigning chan struct{}      // closed by resign, or when ctx has ended
+	signal    func()             // closes resigning
+	returned  chan struct{}      // closed when the call has returned, or will not begin
 
+	askedAt         atomic.Pointer[time.Time]           // of the first resign; nil before
+	interruption    atomic.Pointer[bridge.Interruption] // nil unless interrupt has ended ctx
 	bound, released atomic.Bool
 
-	err error // of the call; set before returned is closed
+	// These are set before returned is closed.
+	err         error // of the call
+	interrupted bool  // ctx has ended before the call returned
 }
 
 func newTenure(d *duty) *tenure {
 	t := &tenure{Env: d.part.env, duty: d, v: d.v, resigning: make(chan struct{}), returned: make(chan struct{})}
 	t.ctx, t.cancel = context.WithCancel(t.Ctx)
-	t.resign = sync.OnceFunc(func() { close(t.resigning) })
+	t.signal = sync.OnceFunc(func() { close(t.resigning) })
 	return t
 }
 
+// resign asks the call to save what it holds, and to return.
+func (t *tenure) resign() {
+	if t.ctx.Err() == nil {
+		t.askedAt.CompareAndSwap(nil, new(time.Now()))
+	}
+	t.signal()
+}
+
+func (t *tenure) asked() bool { return t.askedAt.Load() != nil }
+
+// interrupt ends the context. The duty's mutex is held.
+func (t *tenure) interrupt(loss slot.Loss) {
+	if t.ctx.Err() == nil {
+		t.interruption.Store(&bridge.Interruption{Cause: string(loss.Cause), Text: loss.String()})
+	}
+	t.cancel()
+}
+
 func (t *tenure) run() {
-	stop := context.AfterFunc(t.Tries.Ctx, t.cancel)
+	stop := context.AfterFunc(t.Tries.Ctx, func() { t.duty.interrupt(slot.Loss{Cause: slot.NodeClosed}) })
 	defer stop()
 	var watcher sync.WaitGroup
 	watcher.Go(t.limitResignation)
@@ -75,7 +97,7 @@ func (t *tenure) run() {
 // limitResignation ends the context if the call outlasts its grace. It closes resigning in any case, so that a call which
 // waits only for that returns.
 func (t *tenure) limitResignation() {
-	defer t.resign()
+	defer t.signal()
 	select {
 	case <-t.ctx.Done():
 		return
@@ -83,11 +105,18 @@ func (t *tenure) limitResignation() {
 	}
 	grace := t.Tries.Grace()
 	late := system.Sleep(t.ctx, grace)
-	if late && grace > 0 && t.bound.Load() {
-		t.warn("resigned_late", delayWarningLasts,
-			"has kept a change of leader waiting for %s (--task-grace), and was interrupted: have it return when Resigning is closed", grace)
+	if late {
+		t.endGrace(grace, "a change of leader (--task-grace)")
 	}
-	t.cancel()
+}
+
+// endGrace interrupts a call that has kept something waiting for its whole grace.
+func (t *tenure) endGrace(grace time.Duration, what string) {
+	missed := t.duty.missGrace(t)
+	if missed && grace > 0 {
+		t.warn("resigned_late", delayWarningLasts,
+			"has kept %s waiting for %s, and was interrupted: have it return when Resigning is closed", what, grace)
+	}
 }
 
 // serve makes the call, and returns the pause before the next.
@@ -108,21 +137,52 @@ func (t *tenure) serve() (pause time.Duration) {
 	select {
 	case <-t.returned:
 	case <-t.ctx.Done():
-	}
-	if t.ctx.Err() != nil {
 		t.awaitReturn()
-		return leastTenure - time.Since(began)
 	}
-	resigned := isClosed(t.resigning)
+	defer t.release() // last: whoever has waited for the call then learns of its failure
 	t.cancel()
-	t.release()
-	if !resigned {
+	switch {
+	case !isClosed(t.returned):
+		return 0
+	case t.interrupted:
+		t.noteInterruption()
+		return leastTenure - time.Since(began)
+	case !t.asked():
 		return t.noteEarlyReturn(time.Since(began))
-	}
-	if t.err != nil {
-		t.warn("resigned_with_error", delayWarningLasts, "has failed while it resigned, so what it held in memory may be lost: %v", t.err)
+	case t.err != nil:
+		t.noteFailedSave(t.err)
 	}
 	return 0
+}
+
+// noteInterruption warns of a call that was interrupted, if it has shown that it had something to save: it was resigning, or it
+// has failed afterwards. A call that only polls does neither when its leader fails over.
+func (t *tenure) noteInterruption() {
+	why := t.interruption.Load()
+	_, ofCall := errors.AsType[*bridge.Interruption](t.err)
+	failed := t.err != nil && (ofCall || !errors.Is(t.err, context.Canceled))
+	switch {
+	case failed && t.asked():
+		t.noteFailedSave(t.err)
+	case why == nil, why.Cause == string(slot.NodeClosed), why.Cause == string(slot.ResignedLate):
+		// Nobody will read the status of a closed node, and endGrace has warned.
+	case failed:
+		t.warnOfSave(t.err)
+	case t.asked():
+		t.warnOfSave(why)
+	}
+}
+
+// noteFailedSave takes the error of a call that was asked to resign.
+func (t *tenure) noteFailedSave(err error) {
+	t.warnOfSave(err)
+	if tell := t.Config.SaveFailed; tell != nil {
+		tell(fmt.Errorf("WhileLeading of partition %d of service %s has failed while it resigned: %w", t.v.ID.Partition, t.v.Service.Name, err))
+	}
+}
+
+func (t *tenure) warnOfSave(err error) {
+	t.warn("resigned_with_error", delayWarningLasts, "has failed while it resigned, so what it held in memory may be lost: %v", err)
 }
 
 var errNotReady = errors.New("the vnode is being replaced")
@@ -148,7 +208,11 @@ func (t *tenure) claim() (vnodes.LeadingWorker, uint64, error) {
 	if err != nil {
 		return nil, 0, err // the command may still be running
 	}
-	return worker, token, t.ctx.Err()
+	begins := t.duty.beginCall(t)
+	if !begins {
+		return nil, 0, t.ctx.Err()
+	}
+	return worker, token, nil
 }
 
 var errExited = errors.New("it has called runtime.Goexit")
@@ -156,10 +220,11 @@ var errExited = errors.New("it has called runtime.Goexit")
 // call runs the user's code.
 func (t *tenure) call(worker vnodes.LeadingWorker, token uint64) {
 	defer close(t.returned)
+	defer func() { t.interrupted = t.duty.endCall(t, t.err) }()
 	p := t.v.ID.Partition
 	lead := bridge.NewLeadership(bridge.Tenure{
 		Ctx: t.ctx, Caller: t.duty.part.callerOf(t.v), Ring: t.Rings.Ring(),
-		Partition: p, Key: t.duty.part.keys()[p], Token: token, Resigning: t.resigning,
+		Partition: p, Key: t.duty.part.keys()[p], Token: token, Resigning: t.resigning, Interruption: t.interruption.Load,
 	})
 	t.err = errExited
 	_, t.err = t.Guard(t.v.Service, p, func() ([]byte, error) {
@@ -175,7 +240,6 @@ func (t *tenure) release() {
 
 // awaitReturn waits for a call whose context has ended, for as long as the node waits for any such handler.
 func (t *tenure) awaitReturn() {
-	defer t.release()
 	for began := time.Now(); time.Since(began) < t.Handlers.Grace(); t.release() {
 		select {
 		case <-t.returned:

@@ -70,8 +70,8 @@ func (x *running) runPart(t *commandTx, key, cmd []byte) (outcome wire.BatchedRe
 	t.beginPart(&x.tx)
 	endedBefore := x.ended
 	reply, err := x.call(t, key, cmd)
-	if t.abandoned() || x.answered {
-		v.MarkStale()
+	if t.abandoned() || x.blocked {
+		v.MarkStale(t.lossBy(err))
 		return outcome, cmp.Or(t.err(), err)
 	}
 	err = cmp.Or(t.err(), err)
@@ -82,7 +82,7 @@ func (x *running) runPart(t *commandTx, key, cmd []byte) (outcome wire.BatchedRe
 	}
 	x.ended = endedBefore
 	if len(t.writes) > 0 || t.err() != nil || errors.Is(err, service.ErrPanicked) {
-		v.MarkStale() // its fields may reflect writes that are undone
+		v.MarkStale(t.lossBy(err)) // its fields may reflect writes that are undone
 	}
 	outcome.Code, outcome.Body = v.result(nil, err)
 	return outcome, nil

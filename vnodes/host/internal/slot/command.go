@@ -79,7 +79,7 @@ type running struct {
 	origin   *calls.Origin // in a step of the deferred calls
 	ended    *endedRun     // the last run that it has ended
 	slow     *slowCommand  // nil unless a slow handler is running
-	answered bool          // its caller has been told that it is too slow
+	blocked  bool          // it has failed because it has blocked its partition
 	split    bool          // it is a turn of a delivery, and not the last
 	byLeader bool          // see takeLeaderMark
 
@@ -117,20 +117,23 @@ func (x *running) execute() (err error) {
 	switch {
 	case x.tx.abandoned():
 	case errors.Is(err, service.ErrPanicked):
+		v.MarkStale(x.tx.lossBy(err))
 		_ = v.renew() // its fields may be half changed; the gate tells later requests of a failure
 		return err
 	case x.tx.err() != nil:
 		err = x.tx.err()
-	case err == nil && x.givenUp():
-		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only
-		// now, would overwrite what was written since.
-		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
-	case err == nil:
-		return x.finish()
-	case len(x.tx.writes) == 0:
+	case len(x.tx.writes) == 0 && err != nil:
 		return err
+	case err != nil:
+	case len(x.tx.writes) > 0 && x.givenUp():
+		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only now, would overwrite what
+		// was written since. A late command without writes has nothing to undo, so it succeeds, and the vnode keeps its memory.
+		v.MarkStale(Loss{Cause: LateCommand, Key: r.Call.Key})
+		return wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
+	default:
+		return x.finish()
 	}
-	v.MarkStale() // its fields may reflect writes that are undone or a read that failed, or still be in use
+	v.MarkStale(x.tx.lossBy(err)) // its fields may reflect writes that are undone or a read that failed, or still be in use
 	return err
 }
 
@@ -199,7 +202,7 @@ func (x *running) call(t *commandTx, key, cmd []byte) ([]byte, error) {
 func (x *running) durable(err error) {
 	x.storing.End(err == nil)
 	if err != nil {
-		x.v.MarkStale()
+		x.v.MarkStale(Loss{Cause: StorageFailed, Err: err})
 		failure := env.AsError(Unwritten(err))
 		if failure.Code == wire.Internal { // the writes are in the memtable, and may be in the log
 			failure = wire.Errorf(wire.Maybe, "%s", failure.Message)

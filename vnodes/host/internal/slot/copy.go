@@ -121,7 +121,7 @@ func (c *Copy) replace(own storage.Store, changes Changes) error {
 	}
 	v.Store.Replace(c.store)
 	c.store = nil
-	v.MarkStale()
+	v.MarkStale(Loss{Cause: RecordsChanged})
 	return nil
 }
 

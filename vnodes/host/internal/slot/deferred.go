@@ -263,7 +263,7 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	if failed != nil {
 		if len(t.writes) > 0 || t.err() != nil || errors.Is(failed, service.ErrPanicked) {
 			n.spoiled = true // its fields may reflect writes that are undone
-			v.MarkStale()
+			v.MarkStale(t.lossBy(failed))
 		}
 		t.warnIfLacking(c, failed)
 		t.warnIfRunaway(c, failed)
@@ -311,7 +311,7 @@ func (t *commandTx) answer(to header.Asker, reply []byte) error {
 func (n *nested) contained(f *contain.Failure) (failed, fatal error) {
 	if f.MayRun() {
 		n.spoiled = true
-		n.x.v.MarkStale()
+		n.x.v.MarkStale(Loss{Cause: Hung, Err: f})
 	}
 	if f.Final() {
 		return vnodes.Permanent(f), nil

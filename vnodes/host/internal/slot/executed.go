@@ -48,7 +48,7 @@ func (c Command) Intercept(r wire.Replier) (caller wire.Replier) {
 func (x *running) finish() error {
 	for _, executed := range x.v.observers.executed {
 		if err := executed(Command{x}); err != nil {
-			x.v.MarkStale()
+			x.v.MarkStale(x.tx.lossBy(err))
 			return err
 		}
 	}

@@ -1,6 +1,8 @@
 package slot
 
 import (
+	"errors"
+
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -88,12 +90,13 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
 	old := v.gate.Swap(&g)
-	wasSole := old != nil && old.sole()
-	if duty := v.Duty(); duty != nil && (wasSole != g.sole() || g.Phase == admission.Gone || g.Phase == admission.Lost) {
-		duty.LeadChanged()
-	}
-	if !g.sole() || g.Phase == admission.Gone || g.Phase == admission.Lost {
-		v.endSoleTerm()
+	switch wasSole := old != nil && old.sole(); {
+	case g.Phase == admission.Gone:
+		v.ceaseToLead(Loss{Cause: NotServed})
+	case g.Phase == admission.Lost:
+		v.ceaseToLead(Loss{Cause: StorageFailed, Err: errors.New(g.Reason)})
+	case wasSole && !g.sole():
+		v.ceaseToLead(Loss{Cause: ReplicasChanged})
 	}
 	if l := v.Log(); l != nil {
 		l.Configure(&g)

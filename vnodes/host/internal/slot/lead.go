@@ -64,7 +64,7 @@ func (v *Vnode) lead() error {
 	}
 	if err != nil {
 		v.term.end()
-		v.MarkStale()
+		v.MarkStale(Loss{Cause: FunctionFailed, Err: err})
 		return wire.Errorf(wire.Unavailable, "Lead of service %s failed in partition %d: %v", v.Service.Name, v.ID.Partition, err)
 	}
 	v.unled.Store(false)
@@ -87,27 +87,13 @@ func (v *Vnode) warnOfOpened(err error) {
 	})
 }
 
-// Duty is what calls a vnode's WhileLeading. Any goroutine may use it, and only AwaitReturn blocks.
-type Duty interface {
-	// Resign asks the running call to return, and lets none begin for stayAway. It reports whether a change of leader may go on.
-	Resign(stayAway time.Duration) (done bool)
-	// Hold lets no call begin until release.
-	Hold() (release func())
-	// LeadChanged is told that the replica has begun or ceased to lead.
-	LeadChanged()
-	// Outdated is told that the user's vnode is to be replaced or closed.
-	Outdated()
-	// AwaitReturn gives the call a moment to return, after Outdated.
-	AwaitReturn()
-}
-
-// Duty returns nil unless the vnode has WhileLeading.
-func (v *Vnode) Duty() Duty { return v.observers.duty }
-
-// endSoleTerm ends the term of a user's vnode that has led as the only replica. Worker only.
-func (v *Vnode) endSoleTerm() {
+// ceaseToLead interrupts WhileLeading, and ends the term of a user's vnode that has led as the only replica. Worker only.
+func (v *Vnode) ceaseToLead(loss Loss) {
+	if duty := v.Duty(); duty != nil {
+		duty.LeadChanged(loss)
+	}
 	if v.term.sole {
 		v.term.end()
-		v.MarkStale()
+		v.MarkStale(loss)
 	}
 }

@@ -49,6 +49,9 @@ type Log interface {
 	Unfinished() bool
 	// Writes reports whether one of those is under key.
 	Writes(key []byte) bool
+	// Unseen returns those of writes that would change what the user's vnode reads. A leader's vnode reads the log before the
+	// records, so it has seen those that the log has with the same or a later stamp.
+	Unseen(writes []storage.Write) []storage.Write
 	// BeginRead fills in the view of a query that has arrived at some time; false if it needs a leader, and this
 	// replica is not ready to serve as one.
 	BeginRead(view *overlay.View, arrived time.Time) bool
@@ -82,10 +85,10 @@ func (v *Vnode) JoinLog() Log {
 // Worker only.
 func (v *Vnode) Prepare(r *wire.Request, elected, behind bool) bool {
 	if elected && (v.served || behind) { // others may have led since, or the log has yet to tell it of its writes
-		v.MarkStale()
+		v.MarkStale(Loss{Cause: LeaderChanged})
 	}
 	if v.unled.Load() && v.answerer.Load().queries.InUse() { // Lead would wait for its queries with R=1
-		v.MarkStale()
+		v.MarkStale(Loss{Cause: LeaderChanged})
 	}
 	if !v.refreshFor(r) {
 		return false

@@ -2,6 +2,7 @@ package slot
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
@@ -105,9 +106,25 @@ func (v *Vnode) merge(writes []storage.Write, from Origin, done func(newer vnode
 		done(newer, err)
 		return
 	}
-	v.Changed(changed)
+	v.Changed(v.news(changed))
 	// Also with nothing to write: what is there may not be durable yet.
 	v.Append(changed, func(err error) { done(vnodes.Stamp{}, Unwritten(err)) })
+}
+
+// news returns those of the merged writes that the user's vnode must learn of. Replicas of a log apply it and collect tombstones at
+// different times. So the records of one that leaves can differ from the leader's, although they hold nothing new. Worker only.
+func (v *Vnode) news(changed []storage.Write) []storage.Write {
+	l := v.Log()
+	if l == nil || v.Service.Invalidates {
+		return changed
+	}
+	return slices.DeleteFunc(slices.Clone(l.Unseen(changed)), func(w storage.Write) bool {
+		if !w.Record.Deleted() || l.Writes(w.Key) {
+			return false
+		}
+		have, found, err := v.Store.Latest(w.Key)
+		return err == nil && (!found || have.Deleted())
+	})
 }
 
 // reconcile appends to changed the records that merging writes would change, or returns the

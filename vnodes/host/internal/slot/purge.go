@@ -65,7 +65,7 @@ func (t *commandTx) Purge() error {
 
 // purge runs an operator's purge of a key, in a typed service.
 func (n *nested) purge(o hidden.Owner) error {
-	n.x.v.MarkStale() // its fields may hold the key
+	n.x.v.MarkStale(Loss{Cause: Purged}) // its fields may hold the key
 	failed, fatal := n.run(&calls.Call{Kind: calls.Message, Owner: o, Body: schema.PurgeCommand()}, n.x.r.Trace)
 	return cmp.Or(fatal, failed)
 }

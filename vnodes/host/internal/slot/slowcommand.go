@@ -15,6 +15,9 @@ import (
 // command can commit. The command fails at its deadline, or once it has kept requests waiting beyond slowLimit. Its caller
 // is told so while the handler still runs, with an error that no node or client retries.
 //
+// The leader of a vnode with WhileLeading stays beyond the deadline, up to slowLimit. It would otherwise lose its memory because
+// one caller was impatient.
+//
 // A handler that only waits for the disk does not count as slow: another replica's disk may be sound.
 
 const (
@@ -45,7 +48,8 @@ func (x *running) StillWorking(name contain.Name, age time.Duration) {
 	replicated := x.r.Exact && x.v.hasOtherVoters()
 	blocks := age >= slowLimit && progress.Blocks()
 	switch {
-	case x.slow.failed, replicated && Late(x.r):
+	case x.slow.failed:
+	case replicated && Late(x.r) && x.v.Duty() == nil:
 	case !blocks:
 		progress.NoteSlowCommand(time.Now().Add(reportLasts))
 	case replicated:
@@ -89,11 +93,11 @@ func (x *running) endSlow(err error) error {
 		}
 	}
 	x.r.Replier = wire.ReplyFunc(func(wire.Code, uint64, []byte) {}) // failSlow or the timer answers
-	x.answered = true
-	x.v.MarkStale()
-	if errors.Is(err, service.ErrPanicked) {
-		return err
+	if !slow.failed || errors.Is(err, service.ErrPanicked) {
+		return err // it is merely late, and execute decides as for a quick one
 	}
+	x.blocked = true
+	x.v.MarkStale(Loss{Cause: LateCommand, Key: x.r.Call.Key}) // its caller may have been told that it has had no effect
 	return wire.Errorf(wire.Deadline, "the command was too slow")
 }
 

@@ -51,7 +51,7 @@ func (v *Vnode) Changed(writes []storage.Write) {
 	v.unnamed.Store(false)
 	inv, ok := (*v.user.Load()).(vnodes.Invalidator)
 	if !ok || v.invalidate(inv, writes) != nil {
-		v.MarkStale()
+		v.MarkStale(Loss{Cause: RecordsChanged})
 	}
 }
 
@@ -76,11 +76,20 @@ func (v *Vnode) invalidate(inv vnodes.Invalidator, writes []storage.Write) (err 
 }
 
 // MarkStale has the user's vnode replaced before the next request that depends on its fields. Its WhileLeading ends now.
-func (v *Vnode) MarkStale() {
+func (v *Vnode) MarkStale(loss Loss) {
 	v.stale.Store(true)
 	if duty := v.Duty(); duty != nil {
-		duty.Outdated()
+		duty.Outdated(loss)
 	}
+}
+
+// Retire is MarkStale for a user's vnode that is still sound. Its WhileLeading resigns first.
+func (v *Vnode) Retire(cause Cause) {
+	if duty := v.Duty(); duty != nil {
+		duty.Retire(cause)
+		return
+	}
+	v.MarkStale(Loss{Cause: cause})
 }
 
 // Stale reports whether that is pending.
@@ -140,7 +149,7 @@ func (v *Vnode) awaitEarlierWrites() {
 	}
 }
 
-// renew closes the user's vnode and opens a new one. Worker only.
+// renew closes the user's vnode, which is stale, and opens a new one. Worker only.
 func (v *Vnode) renew() error {
 	v.unsynced.Add(1)
 	v.stale.Store(false)
@@ -203,14 +212,13 @@ func (v *Vnode) newUser() (vnodes.Vnode, error) {
 	return made, nil
 }
 
-// closeUser ends the context of the user's vnode, and closes it. Its pooled queries run on, unless it is a Closer,
-// which is promised that they have ended. Worker only.
+// closeUser ends the context of the user's vnode, and closes it. Its duty has been told why. Its pooled queries run on, unless
+// it is a Closer, which is promised that they have ended. Worker only.
 func (v *Vnode) closeUser() {
 	v.begun.Store(false)
 	v.cancel()
 	v.term.end()
 	if duty := v.Duty(); duty != nil {
-		duty.Outdated()
 		duty.AwaitReturn() // it may use what Close releases, or what the next Lead rebuilds
 	}
 	v.dismissAllResidents()
@@ -253,7 +261,7 @@ func (v *Vnode) hook(ctx context.Context, name string, fn func() error) {
 func (v *Vnode) runHook(ctx context.Context, name string, fn func() error) contain.Result {
 	result := v.callHook(ctx, name, nil, fn)
 	if result.Failure != nil && ctx.Err() == nil {
-		v.MarkStale()
+		v.MarkStale(Loss{Cause: Hung, Err: result.Failure})
 	}
 	return result
 }

@@ -97,6 +97,9 @@ func (v *Vnode) end() {
 	}
 	v.waiting.Stop(v.refuseStopped)
 	v.observers.stopped()
+	if duty := v.Duty(); duty != nil {
+		duty.Outdated(v.lossAtEnd())
+	}
 	v.closeUser()
 }
 
