@@ -250,7 +250,7 @@ func (z *Resize) Resume() {
 // Pause returns when no command runs or waits in a slot, and the logs that are led here are complete everywhere.
 // The ring is paused.
 func (z *Resize) Pause(ctx context.Context) error {
-	if err := z.inWorkers(ctx, (*slot.Vnode).RetryHeld); err != nil {
+	if err := z.inWorkers(ctx, slot.Turn.RetryHeld); err != nil {
 		return err
 	}
 	return z.m.groups.AwaitApplied(ctx)
@@ -278,7 +278,7 @@ func (z *Resize) QueryNeedsVnodeAt(t time.Time) bool { return z.m.slots.Queries(
 func (m *Manager) AwaitQueries(ctx context.Context) { m.slots.Queries().Wait(ctx) }
 
 // inWorkers runs fn in the workers of all vnodes, behind what they are doing.
-func (z *Resize) inWorkers(ctx context.Context, fn func(*slot.Vnode)) error {
+func (z *Resize) inWorkers(ctx context.Context, fn func(slot.Turn)) error {
 	var vs errgroup.Group
 	for _, v := range z.m.slots.All() {
 		vs.Go(func() error {
@@ -317,7 +317,7 @@ func (z *Resize) Seal(ctx context.Context) (sum uint64, err error) {
 		}
 	}
 	work.Go(func() error { return z.next.env.Clock.Pass(z.m.env.Clock.Latest()) })
-	err = cmp.Or(err, z.inWorkers(ctx, func(*slot.Vnode) {})) // a worker notes writes in the tails after it has stored them
+	err = cmp.Or(err, z.inWorkers(ctx, func(slot.Turn) {})) // a worker notes writes in the tails after it has stored them
 	return sum, errors.Join(err, z.Follow(), work.Wait())
 }
 

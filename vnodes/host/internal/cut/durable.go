@@ -31,7 +31,7 @@ func awaitDurable(ctx context.Context, tails []*tail) error {
 		reached := new(atomic.Bool)
 		waiting[t] = reached
 		done := func(err error) { synced <- result{t, err} }
-		posted := t.v.Post(func(v *slot.Vnode) {
+		posted := t.v.Post(func(v slot.Turn) {
 			reached.Store(true)
 			v.Store.Append(nil, done)
 		})

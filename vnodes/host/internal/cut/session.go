@@ -68,7 +68,7 @@ func (w *slotView) stuck() bool {
 	if w.probe == nil || w.probe.done.Load() {
 		p := &probe{posted: time.Now()}
 		w.probe = p
-		w.tail.v.Post(func(*slot.Vnode) { p.done.Store(true) })
+		w.tail.v.Post(func(slot.Turn) { p.done.Store(true) })
 	}
 	return time.Since(w.probe.posted) > slowCheck
 }

@@ -46,7 +46,7 @@ func (d *Part) observe(v *slot.Vnode) slot.Observer {
 
 // installing invalidates the cached counts of calls when a copy from another node replaces the vnode's file.
 func (o *observer) installing(storage.Store) error {
-	o.v.Post(func(*slot.Vnode) { o.counts.changes.Add(1) })
+	o.v.Post(func(slot.Turn) { o.counts.changes.Add(1) })
 	return nil
 }
 

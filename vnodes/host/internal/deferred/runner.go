@@ -287,7 +287,7 @@ func (r *runner) settle() error {
 	if r.observer.settled.Load() && !r.needsRecount {
 		return r.v.Store.Sync()
 	}
-	mark := func(*slot.Vnode) { r.observer.settled.Store(true) }
+	mark := func(slot.Turn) { r.observer.settled.Store(true) }
 	return cmp.Or(r.v.Await(r.Ctx, mark), r.v.Store.Sync())
 }
 
@@ -299,7 +299,7 @@ func (r *runner) look() error {
 	overdue := r.sender.overdue(now)
 	// The read below misses calls that are in this replica's log and not yet in its store. So make the observer report
 	// them again when they are applied.
-	forget := func(*slot.Vnode) { r.observer.told = stampRange{} }
+	forget := func(slot.Turn) { r.observer.told = stampRange{} }
 	if err := cmp.Or(r.v.Await(r.Ctx, forget), r.v.Store.Sync()); err != nil {
 		return err
 	}

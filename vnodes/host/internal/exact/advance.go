@@ -170,8 +170,8 @@ func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.R
 	}
 }
 
-// Handle answers another replica's request, once what it has changed is durable. It runs on the vnode's worker.
-func (g *group) Handle(r *wire.Request) {
+// Handle answers another replica's request, once what it has changed is durable.
+func (g *group) Handle(v slot.Turn, r *wire.Request) {
 	q := &g.request
 	defer func() { clear(q.Entries) }()
 	q.Gen = r.Gen
@@ -208,8 +208,8 @@ func (g *group) Handle(r *wire.Request) {
 		g.Fail(r, wire.Unavailable, "this replica takes no part at the moment")
 		return
 	}
-	g.write(&change, r, a.Encode())
-	g.applyIfMany()
+	g.write(v, &change, r, a.Encode())
+	g.applyIfMany(v)
 }
 
 // unsaved is a change of the replica's term, vote or log that has yet to be written to the log store. The zero value
@@ -235,9 +235,8 @@ func (g *group) takeUnsaved(change *unsaved, always bool) {
 	g.untidy = len(change.All) > 0
 }
 
-// write stores a change. When that and all earlier ones are durable it sends reply to r, unless r is nil. It runs on
-// the vnode's worker.
-func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
+// write stores a change. When that and all earlier ones are durable it sends reply to r, unless r is nil.
+func (g *group) write(_ slot.Turn, change *unsaved, r *wire.Request, reply []byte) {
 	if !change.taken {
 		if r != nil {
 			g.Reply(r, reply, nil)
@@ -271,20 +270,20 @@ func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 	}
 }
 
-// advanceAndSave is advance, and then writes what is unsaved if change reports true. It runs on the vnode's worker.
-func (g *group) advanceAndSave(change func() bool) {
+// advanceAndSave is advance, and then writes what is unsaved if change reports true.
+func (g *group) advanceAndSave(v slot.Turn, change func() bool) {
 	var changed unsaved
 	g.advance(func() {
 		if change() {
 			g.takeUnsaved(&changed, false)
 		}
 	})
-	g.write(&changed, nil, nil)
+	g.write(v, &changed, nil, nil)
 }
 
-// save sends the replica's new entries to the followers, and stores its unsaved state. It runs on the vnode's worker.
-func (g *group) save() {
-	g.advanceAndSave(func() bool {
+// save sends the replica's new entries to the followers, and stores its unsaved state.
+func (g *group) save(v slot.Turn) {
+	g.advanceAndSave(v, func() bool {
 		g.gathering = false
 		return g.core.Self() != consensus.None
 	})

@@ -28,21 +28,21 @@ func (g *group) index(from uint64, entries []consensus.Entry) {
 // Unfinished reports whether the log has writes that are not yet applied to the stored records.
 func (g *group) Unfinished() bool { return g.unapplied.logged.Load() > 0 }
 
-// applyIfMany applies the committed writes if at least applyAt writes are unapplied. It runs on the vnode's worker.
-func (g *group) applyIfMany() {
+// applyIfMany applies the committed writes if at least applyAt writes are unapplied.
+func (g *group) applyIfMany(v slot.Turn) {
 	if g.unapplied.logged.Load() >= applyAt && g.v.Store.IsOpen() {
-		g.applyPromptly()
+		g.applyPromptly(v)
 	}
 }
 
 // applyPromptly is apply for a caller that may be on the goroutine of a connection or of the ticks. Other partitions wait
 // for those goroutines, so a batch that may need reads of the disk is posted to the vnode's worker instead.
-func (g *group) applyPromptly() {
+func (g *group) applyPromptly(v slot.Turn) {
 	if g.v.Store.IsLarge() && g.recordsAreAhead() {
 		g.workSoon()
 		return
 	}
-	g.apply()
+	g.apply(v)
 }
 
 // recordsAreAhead reports whether the records have a write that is newer than the last applied entry. The method missing
@@ -54,8 +54,8 @@ func (g *group) recordsAreAhead() bool {
 	return g.applying == 0 && newest > g.core.Applied().Time
 }
 
-// apply puts the committed writes into the records, in one batch. It runs on the vnode's worker.
-func (g *group) apply() {
+// apply puts the committed writes into the records, in one batch.
+func (g *group) apply(v slot.Turn) {
 	if g.Valve.Full() {
 		return // the append might block the worker; a later tick tries again
 	}
@@ -85,9 +85,9 @@ func (g *group) apply() {
 		return
 	}
 	if !serves {
-		g.v.Changed(writes)
+		v.Changed(writes)
 	}
-	g.v.Append(writes, func(err error) { g.applied(commit, err) })
+	v.Append(writes, func(err error) { g.applied(commit, err) })
 }
 
 var writeBuffers = sync.Pool{New: func() any { return new([]storage.Write) }}

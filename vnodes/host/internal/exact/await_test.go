@@ -12,13 +12,17 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 )
 
 func TestGroupAwaitEndsWhenTheSlotHasMoved(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		g := &group{set: newGroups(nil), v: &slot.Vnode{Store: new(slotstore.Store)}, core: consensus.New("a", consensus.State{}, 0)}
-		setGate := func(to slot.Gate) { g.v.SetGate(to); g.Configure(&to) }
+		g := &group{set: newGroups(nil), v: bareVnode(), core: consensus.New("a", consensus.State{}, 0)}
+		setGate := func(to slot.Gate) {
+			g.v.TryTurn(func(v slot.Turn) {
+				v.SetGate(to)
+				g.Configure(v, &to)
+			})
+		}
 		setGate(slot.Gate{Phase: admission.Proposed})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -28,6 +29,11 @@ func SendRecords(e *env.Env, v *slot.Vnode, in *transfer.Inbound, after uint64) 
 	return (&group{Env: e, set: newGroups(e), v: v, core: consensus.New(e.Node, consensus.State{}, 0)}).sendRecords(in, after, nil)
 }
 
+// bareVnode has no worker, so its turn is always free.
+func bareVnode() *slot.Vnode {
+	return &slot.Vnode{Service: new(service.Service), Store: new(slotstore.Store)}
+}
+
 // newTestGroup returns the group of a serving slot that nodes a, b and c replicate, without a vnode behind it.
 func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 	e := &env.Env{Node: self, Now: time.Now, Faults: new(env.Faults), Valve: new(pressure.Valve), Config: env.Config{
@@ -40,8 +46,8 @@ func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 		PeerDraining: func(ring.NodeID) bool { return false },
 		LeaderOrder:  func() *leaders.Order { return nil },
 	}}
-	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slotstore.Store)}, core: consensus.New(self, consensus.State{}, 0)}
-	g.v.SetGate(slot.Gate{Phase: admission.Serving})
+	g := &group{Env: e, set: newGroups(e), v: bareVnode(), core: consensus.New(self, consensus.State{}, 0)}
+	g.v.TryTurn(func(v slot.Turn) { v.SetGate(slot.Gate{Phase: admission.Serving}) })
 	g.core.Configure(consensus.Config{Gen: 1, Members: []ring.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}})
 	return g
 }

@@ -95,27 +95,27 @@ type coreView struct {
 }
 
 // Begin implements slot.Logs.
-func (gs *Groups) Begin(v *slot.Vnode) slot.Log {
+func (gs *Groups) Begin(v slot.Turn) slot.Log {
 	stored, start, stopped := gs.store.take(v.ID)
 	if gs.slots.WasSole(v.Service, v.ID.Partition, start.Gen) {
 		start.Former = 1
 	}
 	g := &group{
-		Env: gs.Env, set: gs, v: v, stored: stored, stagger: int(v.ID.Partition), calls: recentCalls(start.Calls),
+		Env: gs.Env, set: gs, v: v.Vnode(), stored: stored, stagger: int(v.ID.Partition), calls: recentCalls(start.Calls),
 		core: consensus.New(gs.Node, start.State, max(stopped.Sub(gs.born), 0)),
 	}
 	g.core.KeepsRecords = !gs.Config.Memory
 	g.core.NotSaved()
 	g.index(start.Applied.Index+1, start.Entries)
 	g.heard = gs.uptime()
-	g.Configure(v.Gate())
+	g.Configure(v, v.Gate())
 	return g
 }
 
 func (g *group) uptime() time.Duration { return g.set.uptime() }
 
 // UserReplaced implements slot.Log.
-func (g *group) UserReplaced() {
+func (g *group) UserReplaced(_ slot.Turn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.inherited = g.core.Last()
@@ -125,16 +125,15 @@ func (g *group) UserReplaced() {
 }
 
 // Configure sets the group's members from the slot's gate, which says what the slot may do at present. While the slot
-// moves to another node, the group gets no members, which freezes its term, vote and log. It runs on the vnode's
-// worker.
-func (g *group) Configure(to *slot.Gate) {
+// moves to another node, the group gets no members, which freezes its term, vote and log.
+func (g *group) Configure(v slot.Turn, to *slot.Gate) {
 	var c consensus.Config
 	if to.Voting != nil && to.Decide(admission.Vote).Runs() {
 		c = to.Voting.Config
 	}
 	sole := to.Voting != nil && to.Voting.Sole
 	if sole && !g.sole {
-		g.becomeSole()
+		g.becomeSole(v)
 	}
 	g.sole = sole
 	g.advance(func() {
@@ -146,8 +145,8 @@ func (g *group) Configure(to *slot.Gate) {
 }
 
 // becomeSole has the service's vnode replaced when commands begin to bypass the log, since the context of its Lead belongs to a
-// term of the log. A leader's vnode is up to date, so it may save its memory first. It runs on the vnode's worker.
-func (g *group) becomeSole() {
+// term of the log. A leader's vnode is up to date, so it may save its memory first.
+func (g *group) becomeSole(v slot.Turn) {
 	g.mu.Lock()
 	serves := g.serves()
 	g.mu.Unlock()
@@ -167,20 +166,20 @@ func (g *group) serves() bool { return g.view.leading != 0 && g.renewed.Load() =
 // workSoon has the worker call work.
 func (g *group) workSoon() {
 	if !g.queued.Swap(true) {
-		g.v.Post(func(*slot.Vnode) { g.queued.Store(false); g.work() })
+		g.v.Post(func(v slot.Turn) { g.queued.Store(false); g.work(v) })
 	}
 }
 
-// work saves and applies what is due, and gives held requests another try. It runs on the vnode's worker.
-func (g *group) work() {
+// work saves and applies what is due, and gives held requests another try.
+func (g *group) work(v slot.Turn) {
 	g.mu.Lock()
 	holds := g.holds
 	g.holds = false
 	g.mu.Unlock()
-	g.save()
-	g.apply()
+	g.save(v)
+	g.apply(v)
 	if holds {
-		g.v.RetryHeld()
+		v.RetryHeld()
 	}
 }
 
@@ -217,14 +216,13 @@ func (g *group) await(ctx context.Context, done func() bool) error {
 	}
 }
 
-// Stop applies what is committed, so that the next start has little to do, and ends the group. It runs on the vnode's
-// worker.
-func (g *group) Stop() {
-	g.apply()
+// Stop applies what is committed, so that the next start has little to do, and ends the group.
+func (g *group) Stop(v slot.Turn) {
+	g.apply(v)
 	if g.v.May(admission.Vote) && g.Unfinished() {
 		_ = g.v.Store.Sync() // an error loses nothing: the entries then stay in the log
 	}
-	g.advanceAndSave(func() bool {
+	g.advanceAndSave(v, func() bool {
 		active := g.core.Self() != consensus.None
 		g.core.Configure(consensus.Config{})
 		g.account(0)

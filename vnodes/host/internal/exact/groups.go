@@ -177,6 +177,6 @@ func (gs *Groups) openUnfinished(r *ring.Ring) {
 // be rebuilt.
 func (gs *Groups) beginSoon(svc *service.Service, p ring.Partition) {
 	if v, err := gs.slots.Open(svc, p, 0); err == nil {
-		v.Post(func(v *slot.Vnode) { v.JoinLog() })
+		v.Post(func(v slot.Turn) { v.JoinLog() })
 	}
 }

@@ -125,7 +125,7 @@ func TestSleepingLeaderGivesWayWithoutARequest(t *testing.T) {
 		"stuck": func(x *trio) func() {
 			free := make(chan struct{})
 			for range 2 {
-				x.vnode(0).Post(func(*slot.Vnode) { <-free })
+				x.vnode(0).Post(func(slot.Turn) { <-free })
 			}
 			return func() { close(free) }
 		},

@@ -70,7 +70,7 @@ func TestQueryDuringARestoreLeavesNoStaleFields(t *testing.T) {
 			restore := toLeader(wire.OpCommand)
 			restore.Call.Flags, restore.Call.Body = wire.CallRestore, storage.AppendWrites(nil, []storage.Write{{Key: []byte{byte(i)}}})
 			var restored, read <-chan hosttest.Answer
-			hosttest.VnodeOf(n.Host.Load(), hosttest.PartitionOf("a")).Do(func(v *slot.Vnode) {
+			hosttest.VnodeOf(n.Host.Load(), hosttest.PartitionOf("a")).Do(func(v slot.Turn) {
 				v.MarkStale(slot.Loss{Cause: slot.RecordsChanged}) // so that the query queues up behind the restore
 				restored, _ = n.Send(restore)
 				read, _ = n.Send(toLeader(wire.OpRead))

@@ -57,7 +57,7 @@ func (gs *Groups) rejoin(r *ring.Ring, id service.VnodeID) (done bool) {
 	}
 	g := groupOf(v)
 	if g == nil {
-		v.Post(func(v *slot.Vnode) { v.JoinLog() })
+		v.Post(func(v slot.Turn) { v.JoinLog() })
 		return false
 	}
 	oneWay := slices.ContainsFunc(gs.Services[id.Service].Voters(r, id.Partition), func(x ring.Replica) bool { return gs.Config.OneWay(x.Node) })

@@ -27,19 +27,19 @@ const (
 	repeatIt        // the request is a duplicate, and has been queued to get the reply of its first run
 )
 
-// HoldUntilApplied holds r until the log is applied. It runs on the vnode's worker.
-func (g *group) HoldUntilApplied(r *wire.Request) {
+// HoldUntilApplied holds r until the log is applied.
+func (g *group) HoldUntilApplied(v slot.Turn, r *wire.Request) {
 	g.advance(func() {
 		g.wantLeader(g.uptime())
 		g.holds = true
 	})
-	g.v.Hold(r)
+	v.Hold(r)
 }
 
-// Serve runs, holds or refuses a strongly consistent request that the slot has admitted. It runs on the vnode's worker.
-func (g *group) Serve(r *wire.Request) {
+// Serve runs, holds or refuses a strongly consistent request that the slot has admitted.
+func (g *group) Serve(v slot.Turn, r *wire.Request) {
 	if r.Op == wire.OpRead && r.Call.Stale() {
-		g.serveStale(r)
+		g.serveStale(v, r)
 		return
 	}
 	var a readiness
@@ -56,10 +56,10 @@ func (g *group) Serve(r *wire.Request) {
 	})
 	switch a.do {
 	case runIt:
-		g.run(r, term, &view)
+		g.run(v, r, term, &view)
 		g.inCommand.Store(false)
 	case holdIt:
-		g.v.Hold(r)
+		v.Hold(r)
 	case refuseIt:
 		g.Fail(r, a.code, a.text)
 	}
@@ -91,10 +91,10 @@ func (g *group) admit(r *wire.Request, view *overlay.View) readiness {
 	return g.checkRepeat(r)
 }
 
-// run runs a request that the leader of term has admitted. It runs on the vnode's worker.
-func (g *group) run(r *wire.Request, term uint64, view *overlay.View) {
+// run runs a request that the leader of term has admitted.
+func (g *group) run(v slot.Turn, r *wire.Request, term uint64, view *overlay.View) {
 	elected := g.renewed.Load() != term
-	if !g.v.Prepare(r, elected, len(view.Overlay) > 0) {
+	if !v.Prepare(r, elected, len(view.Overlay) > 0) {
 		return
 	}
 	if elected {
@@ -103,15 +103,15 @@ func (g *group) run(r *wire.Request, term uint64, view *overlay.View) {
 	w := waiter{r: r, index: view.Mark.Index}
 	switch r.Op {
 	case wire.OpCommand:
-		g.command(w, term, view)
+		g.command(v, w, term, view)
 	case wire.OpRead:
 		if !g.v.Service.Quick {
-			g.v.SubmitQuery(r)
+			v.SubmitQuery(r)
 			return
 		}
 		var expired uint64
-		w.code, w.reply, expired = g.v.QueryLogged(r, view)
-		g.finish(w, term, expired, nil)
+		w.code, w.reply, expired = v.QueryLogged(r, view)
+		g.finish(v, w, term, expired, nil)
 	default:
 		// The request is a barrier, which asks for the committed position. While the partition's replicas are being
 		// changed, it also commits an empty entry. That proves that a majority has the log now, even if a voter has
@@ -120,7 +120,7 @@ func (g *group) run(r *wire.Request, term uint64, view *overlay.View) {
 		if g.Moving(g.v.ID.Partition) {
 			entry = []byte{}
 		}
-		g.finish(w, term, 0, entry)
+		g.finish(v, w, term, 0, entry)
 	}
 }
 
@@ -228,14 +228,13 @@ func (g *group) wouldRemember(age time.Duration) bool {
 }
 
 // command runs a command that sees the writes of all entries, committed or not, and proposes its writes as a new entry.
-// It runs on the vnode's worker.
-func (g *group) command(w waiter, term uint64, view *overlay.View) {
+func (g *group) command(v slot.Turn, w waiter, term uint64, view *overlay.View) {
 	r := w.r
 	if slot.RunsCalls(r) {
 		g.keepLead()
 		defer g.inCalls.Store(false)
 	}
-	c := g.v.RunLogged(r, view)
+	c := v.RunLogged(r, view)
 	defer c.Release()
 	if c.NoRoom {
 		g.advance(func() { g.core.Confirm(g.uptime()) }) // ask the followers whether their disks have room again, for a retry
@@ -251,7 +250,7 @@ func (g *group) command(w waiter, term uint64, view *overlay.View) {
 		o.id = 0
 	}
 	if len(c.Writes) == 0 && (!o.retry || w.code.Transient()) {
-		g.finish(w, term, c.Expired, nil)
+		g.finish(v, w, term, c.Expired, nil)
 		return
 	}
 	data := entryData(o, c.Writes)
@@ -261,7 +260,7 @@ func (g *group) command(w waiter, term uint64, view *overlay.View) {
 		g.FailErr(r, err)
 		return
 	}
-	g.finish(w, term, max(c.Latest, c.Expired), data)
+	g.finish(v, w, term, max(c.Latest, c.Expired), data)
 }
 
 // keepLead has the group ticked while timers and messages run, so that it sends heartbeats if they take long. Otherwise
@@ -329,7 +328,7 @@ func (g *group) EndRead(r *wire.Request, view *overlay.View, code wire.Code, rep
 // commits an entry of that time, so that a later leader with a slower clock cannot bring the value back. Only the worker
 // may propose that entry.
 func (g *group) replyWhenLogged(w waiter, term, t uint64) {
-	posted := g.v.Post(func(*slot.Vnode) { g.finish(w, term, t, nil) })
+	posted := g.v.Post(func(v slot.Turn) { g.finish(v, w, term, t, nil) })
 	if !posted {
 		g.Fail(w.r, wire.NotLeader, "")
 	}
@@ -359,10 +358,10 @@ func (g *group) StillAt(index uint64) bool {
 
 // serveStale answers a query with a read quorum of one, which any replica may answer. If this replica has a newer write
 // in its log and does not know whether that is committed, it refers the query to the leader. So a write that has waited
-// for all replicas is seen at each of them. It runs on the vnode's worker.
-func (g *group) serveStale(r *wire.Request) {
+// for all replicas is seen at each of them.
+func (g *group) serveStale(v slot.Turn, r *wire.Request) {
 	if !g.v.Service.Quick {
-		g.v.SubmitQuery(r)
+		v.SubmitQuery(r)
 		return
 	}
 	if code, reply, ok := g.v.QueryLeased(r, false); ok {

@@ -62,7 +62,7 @@ func (gs *Groups) openGroup(ctx context.Context, svc *service.Service, p ring.Pa
 		return nil, werr
 	}
 	if groupOf(v) == nil {
-		if err := v.Await(ctx, func(v *slot.Vnode) { v.JoinLog() }); err != nil {
+		if err := v.Await(ctx, func(v slot.Turn) { v.JoinLog() }); err != nil {
 			return nil, err
 		}
 	}
@@ -285,15 +285,14 @@ func (g *group) fetchSnapshot(now time.Duration) {
 		defer cancel()
 		b, err := g.askBarrier(ctx, from, gen, ask)
 		<-g.set.restores
-		g.v.Post(func(*slot.Vnode) { g.restore(&b, err) })
+		g.v.Post(func(v slot.Turn) { g.restore(v, &b, err) })
 	})
 }
 
-// restore finishes fetchSnapshot: if the records were copied, it restarts the log at the snapshot's position. It runs
-// on the vnode's worker.
-func (g *group) restore(b *barrier, err error) {
+// restore finishes fetchSnapshot: if the records were copied, it restarts the log at the snapshot's position.
+func (g *group) restore(v slot.Turn, b *barrier, err error) {
 	restored := false
-	g.advanceAndSave(func() bool {
+	g.advanceAndSave(v, func() bool {
 		g.fetch.running = false
 		g.fetch.after = g.uptime() + idleTick
 		restored = err == nil && g.core.Restore(b.Mark, b.Leading)

@@ -182,9 +182,9 @@ func (gs *Groups) PrepareLeave(ctx context.Context, s *journal.Session, vs []*sl
 func (*Groups) SealWhenMovable(ctx context.Context, v *slot.Vnode) error {
 	for {
 		movable := true
-		v.Do(func(v *slot.Vnode) {
-			if g := groupOf(v); g != nil {
-				g.apply()
+		v.Do(func(v slot.Turn) {
+			if g := groupOf(v.Vnode()); g != nil {
+				g.apply(v)
 				movable = g.movable()
 			}
 			if movable {

@@ -13,8 +13,8 @@ import (
 
 // finish queues the reply to a request that has run in term, until it is safe to send. If data is not nil, it proposes
 // that as an entry with the timestamp t. Without data it proposes an empty entry if t is later than the log's last
-// timestamp, since the reply depends on t having passed. It runs on the vnode's worker.
-func (g *group) finish(w waiter, term, t uint64, data []byte) {
+// timestamp, since the reply depends on t having passed.
+func (g *group) finish(v slot.Turn, w waiter, term, t uint64, data []byte) {
 	var change unsaved
 	leads := false
 	g.advanceIf(func() bool {
@@ -23,7 +23,7 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 			return true
 		}
 		g.enqueue(&w, t, data)
-		if w.logged && len(data) <= slot.PromptSize && !g.v.RunsSlowCalls() && g.gather() {
+		if w.logged && len(data) <= slot.PromptSize && !v.RunsSlowCalls() && g.gather() {
 			g.index(w.index, g.core.After(w.index-1))
 			return false
 		}
@@ -34,8 +34,8 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 		g.Fail(w.r, wire.NotLeader, "")
 		return
 	}
-	g.write(&change, nil, nil)
-	g.applyIfMany()
+	g.write(v, &change, nil, nil)
+	g.applyIfMany(v)
 }
 
 // enqueue is the part of finish that needs the lock: it proposes the entry, asks a majority to confirm the leadership

@@ -119,7 +119,7 @@ func (f *folds) emitRecent(ctx context.Context, body []byte, emit func(*wire.Ite
 	}
 	var r *recent
 	var value []byte
-	err = f.v.Await(ctx, func(*slot.Vnode) {
+	err = f.v.Await(ctx, func(slot.Turn) {
 		r = f.recent
 		if r != nil {
 			value = r.appendTo([]byte{service.FoldRecent})

@@ -56,8 +56,8 @@ func (old *replaced) get() (r vnodes.Record, existed bool) {
 	return old.record, old.existed
 }
 
-// begin takes the snapshot. Worker only.
-func (snap *snapshot) begin(v *slot.Vnode) {
+// begin takes the snapshot.
+func (snap *snapshot) begin(v slot.Turn) {
 	snap.of.snapshots = append(snap.of.snapshots, snap)
 	if snap.since != nil {
 		snap.of.remember(snap.since)

@@ -88,7 +88,7 @@ func Any(v *slot.Vnode) bool {
 func (f *Queries) Await(ctx context.Context, c *wire.Call, to wire.Replier) {
 	first := !f.ever.Swap(true)
 	if first { // the appends under way will wake nobody, so all queries run again when those are durable
-		f.v.Post(func(v *slot.Vnode) { v.Store.Append(nil, func(error) { f.WakeAll() }) })
+		f.v.Post(func(v slot.Turn) { v.Store.Append(nil, func(error) { f.WakeAll() }) })
 	}
 	joined := f.join(ctx, queryID{c.Bucket, string(c.Key), string(c.Body)}, &subscriber{to: to, seen: c.ID})
 	if !joined {

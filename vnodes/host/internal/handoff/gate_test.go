@@ -35,7 +35,7 @@ func TestProposedStaysProposed(t *testing.T) {
 						for _, svc := range n.Host.Load().Env.Services {
 							v := n.Host.Load().Slots.Get(svc, p)
 							n.Host.Load().Slots.RefreshGate(svc, p)
-							v.Do(func(*slot.Vnode) {})
+							v.Do(func(slot.Turn) {})
 							looked <- v.Gate().Phase
 						}
 					}

@@ -206,7 +206,7 @@ func (h *outbound) release(ctx context.Context, err error) {
 	closeStreams(h.pipes)
 	for _, x := range h.shares[:h.started] {
 		if h.progress != proposed {
-			x.v.Do(func(v *slot.Vnode) { v.TellHandoff(h.d.Session.To, false) })
+			x.v.Do(func(v slot.Turn) { v.TellHandoff(h.d.Session.To, false) })
 		}
 	}
 	if err == nil || h.progress == proposed || ctx.Err() != nil || !h.resumes(err) {

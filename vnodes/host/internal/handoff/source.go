@@ -185,7 +185,7 @@ func (hs *source) conclude(h *outbound, committed bool) error {
 	hs.Slots.ClearProposal(s.Partition)
 	hs.cleaner.sessionDecided(s.Partition)
 	for _, v := range hs.vnodesOf(&s) {
-		v.Do(func(v *slot.Vnode) {
+		v.Do(func(v slot.Turn) {
 			v.SetGate(hs.Slots.Gate(v.Service, s.Partition))
 			v.TellHandoff(s.To, committed)
 		})
@@ -196,7 +196,7 @@ func (hs *source) conclude(h *outbound, committed bool) error {
 // unseal lets the vnodes that s has sealed serve again.
 func (hs *source) unseal(s *journal.Session) {
 	for _, v := range hs.vnodesOf(s) {
-		v.Do(func(v *slot.Vnode) { v.Change(admission.Sealed, admission.Serving) })
+		v.Do(func(v slot.Turn) { v.Change(admission.Sealed, admission.Serving) })
 	}
 }
 

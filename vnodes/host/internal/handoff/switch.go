@@ -165,7 +165,7 @@ func (h *outbound) pauseWrites(ctx context.Context) error {
 func (h *outbound) change(from, to admission.Phase) error {
 	for _, x := range h.shares {
 		done := false
-		ran := x.v.Do(func(v *slot.Vnode) { done = v.Change(from, to) })
+		ran := x.v.Do(func(v slot.Turn) { done = v.Change(from, to) })
 		if !ran {
 			return storage.ErrClosed
 		}

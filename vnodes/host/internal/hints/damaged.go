@@ -23,7 +23,7 @@ func (fb *fallbacks) needsSalvage(v *slot.Vnode) bool {
 
 // shutDown closes a fallback's gate for good, and stops its worker.
 func shutDown(v *slot.Vnode) {
-	v.Do(func(v *slot.Vnode) { v.SetGate(slot.Gate{Phase: admission.Gone, Gen: math.MaxUint64}) })
+	v.Do(func(v slot.Turn) { v.SetGate(slot.Gate{Phase: admission.Gone, Gen: math.MaxUint64}) })
 	v.Stop()
 }
 

@@ -182,8 +182,8 @@ func (hd *delivery) deliverToSuccessor(ctx context.Context, d *transfer.Job, v *
 	if err != nil {
 		return err
 	}
-	v.Do(func(v *slot.Vnode) { v.Change(admission.Serving, admission.Proposed) })
-	defer v.Do(func(v *slot.Vnode) { v.Change(admission.Proposed, admission.Serving) })
+	v.Do(func(v slot.Turn) { v.Change(admission.Serving, admission.Proposed) })
+	defer v.Do(func(v slot.Turn) { v.Change(admission.Proposed, admission.Serving) })
 	return hd.send(ctx, d, v, transfer.ModeKeep)
 }
 

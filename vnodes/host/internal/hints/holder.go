@@ -166,7 +166,7 @@ func (fb *fallbacks) Keep(svc *service.Service, p ring.Partition, node ring.Node
 // file is gone, so that a new one never finds the old file.
 func (fb *fallbacks) dropIfUnchanged(v *slot.Vnode, before storage.Digest) bool {
 	same := false
-	v.Do(func(v *slot.Vnode) {
+	v.Do(func(v slot.Turn) {
 		same = v.Store.Digest() == before
 		if same {
 			v.SetGate(slot.Gate{Phase: admission.Gone, Gen: math.MaxUint64}) // what comes now is answered MOVED and planned anew

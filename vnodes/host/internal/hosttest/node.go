@@ -203,7 +203,7 @@ func InMemory(n *Node) { n.Memory = true }
 // SealSlot brings the node's vnode of p into another phase, as a transfer would.
 func (n *Node) SealSlot(p ring.Partition, from, to admission.Phase) {
 	v := VnodeOf(n.Host.Load(), p)
-	v.Do(func(v *slot.Vnode) { v.Change(from, to) })
+	v.Do(func(v slot.Turn) { v.Change(from, to) })
 }
 
 // QuickRepairs shortens the wait for what is under way, and makes the scrub fast.

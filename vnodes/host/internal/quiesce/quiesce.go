@@ -114,8 +114,8 @@ func (t *Tracker) note(writes []storage.Write, done func(error)) func(error) {
 	}
 }
 
-// reread asks the store which open records there are. One that cannot be read counts as present. Worker only.
-func (t *Tracker) reread(v *slot.Vnode) {
+// reread asks the store which open records there are. One that cannot be read counts as present.
+func (t *Tracker) reread(v slot.Turn) {
 	for i := range t.records {
 		o := &t.records[i]
 		r, ok, err := v.Store.Latest([]byte(o.key))

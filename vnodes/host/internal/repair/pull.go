@@ -229,7 +229,7 @@ func (bf *backfill) pullSource(svc *service.Service, p ring.Partition, gen uint6
 	if werr != nil {
 		return nil, false, werr
 	}
-	v.Do(func(*slot.Vnode) {}) // behind any new gate
+	v.Do(func(slot.Turn) {}) // behind any new gate
 	g := v.Gate()
 	verdict := g.Decide(admission.Pull)
 	switch s := bf.Slots.State(v.ID); {

@@ -16,7 +16,7 @@ import (
 )
 
 // command runs one command, hands out its effect, and answers when it is durable here.
-func (v *Vnode) command(r *wire.Request) {
+func (v Turn) command(r *wire.Request) {
 	reads := r.Call.Flags&wire.CallRestore == 0 && v.Service.Reads(r.Call.Body)
 	switch {
 	case reads && v.ID.Fallback != "":
@@ -70,7 +70,7 @@ func (x *running) storeThenSpread(effect []byte) {
 // running is a command from when it begins to run until what it has written is durable.
 // It holds what most commands need, so that one costs few allocations.
 type running struct {
-	v        *Vnode
+	v        Turn
 	r        *wire.Request
 	tx       commandTx
 	reply    []byte
@@ -87,9 +87,9 @@ type running struct {
 	storing  backlog.Write // of a command without a log
 }
 
-func (v *Vnode) newCommand(r *wire.Request) *running {
+func (v Turn) newCommand(r *wire.Request) *running {
 	x := &running{v: v, r: r}
-	x.tx.v = v
+	x.tx.v = v.vnode
 	x.tx.command = x
 	x.tx.writes = x.write[:0]
 	x.tx.replaced = x.replaced[:0]

@@ -98,7 +98,7 @@ func (c *Copy) Install(changes Changes) error {
 	v.table.Ownership.Lock()
 	defer v.table.Ownership.Unlock()
 	err = storage.ErrClosed
-	v.Do(func(*Vnode) { err = c.replace(own, changes) })
+	v.Do(func(Turn) { err = c.replace(own, changes) })
 	return err
 }
 

@@ -26,7 +26,7 @@ func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.
 	for fetched := false; ; {
 		v, err := t.Open(svc, ring.Partition(c.Partition), c.Gen)
 		if v != nil && v.doubted() {
-			if err := v.Await(ctx, (*Vnode).applyDoubts); err != nil {
+			if err := v.Await(ctx, Turn.applyDoubts); err != nil {
 				return nil, err
 			}
 		}
@@ -147,7 +147,7 @@ func (t *coverTx) callCover(coverer vnodes.Coverer, scan *scanning, c *wire.Cove
 func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Vnode, error) {
 	if exact && v.outdated() || !v.begun.Load() {
 		refreshed := make(chan error, 1)
-		if err := v.Await(ctx, func(v *Vnode) {
+		if err := v.Await(ctx, func(v Turn) {
 			err := v.refresh(true)
 			if err == nil && exact {
 				err = v.lead()
@@ -166,7 +166,7 @@ func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Vnode, error) {
 // Readable reports whether the slot has all that it has acknowledged, and would answer a coverage call at once.
 func (v *Vnode) Readable() bool {
 	if v.doubted() {
-		v.Post((*Vnode).applyDoubts)
+		v.Post(Turn.applyDoubts)
 		return false
 	}
 	return v.May(admission.Fold) && v.begun.Load() && v.Check() == nil

@@ -292,7 +292,7 @@ func (t *commandTx) runDeferred(c *calls.Call) ([]byte, error) {
 	memo.Sender = c.Sender()
 	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
 	reply, err := t.runContained(&call, func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
-	t.v.noteCommand(cmd, t.v.HandlerTime())
+	t.command.v.noteCommand(cmd, t.v.HandlerTime())
 	if err == nil && asked {
 		err = t.answer(asker, reply)
 	}

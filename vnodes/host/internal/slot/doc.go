@@ -22,11 +22,14 @@
 //
 // Whichever stage has held a request, it resumes at the start of handle. After the last stage, serve runs it:
 //
-//	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
+//	log.go        an exact one goes to the slot's [Log]; see below
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
 //	standby.go    an import is merged
 //	deferred.go   timers and messages run as parts of a command, in short turns (pace.go, lull.go)
+//
+// Every command runs in execute, in command.go. An exact one gets there by way of package exact: serve hands it to Log.Serve, which
+// calls back [Turn.RunLogged] if this replica leads. The writes return to the log, which appends them once they are committed.
 //
 // # The user's code
 //
@@ -44,8 +47,8 @@
 //
 // # Concurrency
 //
-// A vnode's turn is held to run one request or function, by its worker or by a caller that finds it idle. A method
-// marked "Worker only" needs the turn: call it from Do, Post or Await. Queries run beside the turn, most of them
-// in a pool (query_pooled.go) and on a snapshot (query_snapshot.go). The table owns that pool and
+// A vnode's turn is held to run one request or function, by its worker or by a caller that finds it idle. What needs the
+// turn is a method of [Turn], which Do, Post and Await pass in. Any goroutine may call an exported method of [Vnode]. Queries run beside the
+// turn, most of them in a pool (query_pooled.go) and on a snapshot (query_snapshot.go). The table owns that pool and
 // the workers, and Close waits for them. A worker has a goroutine only while it has had a message lately.
 package slot

@@ -36,12 +36,12 @@ func (v *Vnode) Turns() uint32                 { return v.inbox.Progress.Turns()
 func (v *Vnode) Queued() int32                 { return v.inbox.Outstanding() }
 func (v *Vnode) Outdated() bool                { return v.outdated() }
 func (v *Vnode) Promptly(r *wire.Request) bool { return v.promptly(r) }
-func (v *Vnode) RetractNothing()               { (&running{v: v}).Retract() }
+func (v *Vnode) RetractNothing()               { (&running{v: Turn{v}}).Retract() }
 
 // FallbackTx returns the Tx of a command in a fallback that holds the records of st.
 func FallbackTx(e *env.Env, st storage.Store) *vnodes.Tx {
 	v := &Vnode{env: e, Service: new(service.Service), ID: service.VnodeID{Fallback: "0000000000000002"}, Store: openSlotStore(st)}
-	return v.newCommand(nil).tx.user("", nil)
+	return Turn{v}.newCommand(nil).tx.user("", nil)
 }
 
 // FollowRings returns what installs a ring at a node, and what tells until when a service's commands may have run without a log.

@@ -41,7 +41,7 @@ func (g *Gate) TakesCopy() bool {
 // RefreshGate makes the slot's vnode, if it is open, recompute its gate.
 func (t *Table) RefreshGate(svc *service.Service, p ring.Partition) {
 	if v := t.Get(svc, p); v != nil {
-		v.Post((*Vnode).refreshGate)
+		v.Post(Turn.refreshGate)
 	}
 }
 
@@ -87,8 +87,8 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 	return g
 }
 
-// SetGate swaps the gate and gives held requests another try. Worker only.
-func (v *Vnode) SetGate(g Gate) {
+// SetGate swaps the gate and gives held requests another try.
+func (v Turn) SetGate(g Gate) {
 	old := v.gate.Swap(&g)
 	switch wasSole := old != nil && old.sole(); {
 	case g.Phase == admission.Gone:
@@ -99,14 +99,14 @@ func (v *Vnode) SetGate(g Gate) {
 		v.ceaseToLead(Loss{Cause: ReplicasChanged})
 	}
 	if l := v.Log(); l != nil {
-		l.Configure(&g)
+		l.Configure(v, &g)
 	}
 	v.observers.gateChanged(&g)
 	v.RetryHeld()
 }
 
-// Change swaps the phase if it is from, and reports whether it is to now. Worker only.
-func (v *Vnode) Change(from, to admission.Phase) bool {
+// Change swaps the phase if it is from, and reports whether it is to now.
+func (v Turn) Change(from, to admission.Phase) bool {
 	g := *v.Gate()
 	if g.Phase == from {
 		g.Phase = to
@@ -125,8 +125,8 @@ func (g *Gate) withoutFile() (next Gate, ok bool) {
 
 // refreshGate recomputes the gate. A sealed or proposed vnode stays so until its handoff ends,
 // unless the ring has moved it: the gate turns proposed before the slot table knows of the
-// proposal. Worker only.
-func (v *Vnode) refreshGate() {
+// proposal.
+func (v Turn) refreshGate() {
 	g := v.table.Gate(v.Service, v.ID.Partition)
 	switch now := v.Gate().Phase; {
 	case now == admission.Sealed && g.Phase == admission.Serving, now == admission.Proposed && g.Phase != admission.Gone:
@@ -142,8 +142,8 @@ func (v *Vnode) Doubt() { v.doubts.Add(1) }
 func (v *Vnode) doubted() bool { return v.doubts.Load() != v.applied.Load() }
 
 // applyDoubts recomputes the gate if it is doubted. The vnode stays doubted until that is done;
-// a doubt raised meanwhile is handled by the next call. Worker only.
-func (v *Vnode) applyDoubts() {
+// a doubt raised meanwhile is handled by the next call.
+func (v Turn) applyDoubts() {
 	if doubts := v.doubts.Load(); doubts != v.applied.Load() {
 		v.refreshGate()
 		v.applied.Store(doubts)

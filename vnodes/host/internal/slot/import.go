@@ -32,8 +32,8 @@ func (x *running) derive() error {
 	return cmp.Or(derived.err(), err)
 }
 
-// withDerived is derive for hints, if v is the only replica. Worker only.
-func (v *Vnode) withDerived(hints []storage.Write) ([]storage.Write, error) {
+// withDerived is derive for hints, if v is the only replica.
+func (v Turn) withDerived(hints []storage.Write) ([]storage.Write, error) {
 	if _, ok := v.Service.Proto.(optional.Importer); !ok || v.ID.Fallback != "" || v.Service.Replicas(v.env.Rings.Ring()) != 1 {
 		return hints, nil
 	}

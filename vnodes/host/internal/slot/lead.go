@@ -25,8 +25,8 @@ func (t *term) end() {
 	*t = term{}
 }
 
-// lead calls the Lead of the user's vnode, if that is due and this replica leads. Worker only.
-func (v *Vnode) lead() error {
+// lead calls the Lead of the user's vnode, if that is due and this replica leads.
+func (v Turn) lead() error {
 	if !v.unled.Load() {
 		return nil
 	}
@@ -87,8 +87,8 @@ func (v *Vnode) warnOfOpened(err error) {
 	})
 }
 
-// ceaseToLead interrupts WhileLeading, and ends the term of a user's vnode that has led as the only replica. Worker only.
-func (v *Vnode) ceaseToLead(loss Loss) {
+// ceaseToLead interrupts WhileLeading, and ends the term of a user's vnode that has led as the only replica.
+func (v Turn) ceaseToLead(loss Loss) {
 	if duty := v.Duty(); duty != nil {
 		duty.LeadChanged(loss)
 	}

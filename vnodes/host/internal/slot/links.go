@@ -56,8 +56,8 @@ func (s *linkState) dropGrant(r *wire.Request) {
 	}
 }
 
-// passLinks is the stage at which a command waits for room. If it has waited, Done of its grant must follow. Worker only.
-func (v *Vnode) passLinks(r *wire.Request) (grant *backlog.Command, goesOn bool) {
+// passLinks is the stage at which a command waits for room. If it has waited, Done of its grant must follow.
+func (v Turn) passLinks(r *wire.Request) (grant *backlog.Command, goesOn bool) {
 	grant = v.links.takeGrant(r)
 	if grant != nil {
 		return grant, true
@@ -112,7 +112,7 @@ func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog
 	if r.Ticket().QueuesFairly() {
 		queued = v.inbox.Resume(r)
 	} else {
-		queued = v.Post(func(v *Vnode) { v.handle(r) })
+		queued = v.Post(func(v Turn) { v.handle(r) })
 	}
 	if !queued {
 		v.links.dropGrant(r)

@@ -18,8 +18,8 @@ import (
 
 // Logs is the replicated logs of a node's slots.
 type Logs interface {
-	// Begin starts the log of v. Worker only.
-	Begin(v *Vnode) Log
+	// Begin starts the log of v.
+	Begin(v Turn) Log
 	// Unfinished reports whether a log that has not begun has entries to apply, or lost state to recover.
 	Unfinished(svc *service.Service, p ring.Partition) bool
 	// Reset durably empties the log of a slot without a vnode. With lost, the replica may have forgotten entries.
@@ -29,15 +29,15 @@ type Logs interface {
 // Log is the replicated log of one slot. The vnode hands it the requests that concern it, and runs commands and
 // queries for it: see RunLogged, QueryLogged and SubmitQuery.
 type Log interface {
-	// Worker only.
-	Configure(*Gate)                    // follows a new gate
-	Handle(*wire.Request)               // answers another replica
-	Serve(*wire.Request)                // answers an exact request
-	HoldUntilApplied(*wire.Request)     // keeps a request until the records have all writes of the log
-	UserReplaced()                      // notes that a new value of the user's type serves from here on
-	Replication() diskqueue.Replication // for pacing commands
-	Stop()
+	Configure(Turn, *Gate)                // follows a new gate
+	Handle(Turn, *wire.Request)           // answers another replica
+	Serve(Turn, *wire.Request)            // answers an exact request
+	HoldUntilApplied(Turn, *wire.Request) // keeps a request until the records have all writes of the log
+	UserReplaced(Turn)                    // notes that a new value of the user's type serves from here on
+	Stop(Turn)
 
+	// Replication is for pacing commands.
+	Replication() diskqueue.Replication
 	// Ready reports whether this replica leads, and can run commands.
 	Ready() bool
 	// HeardWithin reports whether another replica leads, is up, and has sent something within the time d.
@@ -72,8 +72,8 @@ func (v *Vnode) Log() Log {
 	return nil
 }
 
-// JoinLog returns the slot's log, which begins at its first use. Worker only.
-func (v *Vnode) JoinLog() Log {
+// JoinLog returns the slot's log, which begins at its first use.
+func (v Turn) JoinLog() Log {
 	if v.Log() == nil {
 		v.joined.Store(new(v.table.Logs.Begin(v)))
 	}
@@ -82,8 +82,7 @@ func (v *Vnode) JoinLog() Log {
 
 // Prepare makes the user's vnode ready to serve r for the log's leader. With elected this is the first request of a
 // term, and behind says that the records lack some of the log. If it reports false, r has been answered or queued.
-// Worker only.
-func (v *Vnode) Prepare(r *wire.Request, elected, behind bool) bool {
+func (v Turn) Prepare(r *wire.Request, elected, behind bool) bool {
 	if elected && (v.served || behind) { // others may have led since, or the log has yet to tell it of its writes
 		v.MarkStale(Loss{Cause: LeaderChanged})
 	}
@@ -113,13 +112,13 @@ type Result struct {
 
 var results = sync.Pool{New: func() any { return new(Result) }}
 
-// RunLogged runs a command in view, and stores nothing. The result is valid until its Release. Worker only.
-func (v *Vnode) RunLogged(r *wire.Request, view *overlay.View) *Result {
+// RunLogged runs a command in view, and stores nothing. The result is valid until its Release.
+func (v Turn) RunLogged(r *wire.Request, view *overlay.View) *Result {
 	c := results.Get().(*Result)
 	x := &c.run
 	x.v = v
 	x.r = r
-	x.tx.v = v
+	x.tx.v = v.vnode
 	x.tx.command = x
 	x.tx.log = &c.view
 	c.view = *view
@@ -173,8 +172,8 @@ func (t *queryTx) endQuery() {
 	queries.Put(t)
 }
 
-// QueryLogged runs a Quick service's query in view. expired is as in View. Worker only.
-func (v *Vnode) QueryLogged(r *wire.Request, view *overlay.View) (code wire.Code, reply []byte, expired uint64) {
+// QueryLogged runs a Quick service's query in view. expired is as in View.
+func (v Turn) QueryLogged(r *wire.Request, view *overlay.View) (code wire.Code, reply []byte, expired uint64) {
 	tx := v.newQuery()
 	defer tx.endQuery()
 	*tx.log = *view

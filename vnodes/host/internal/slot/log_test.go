@@ -50,7 +50,7 @@ func TestExactWritesSkipTheRead(t *testing.T) {
 				v.Store.Use(st)
 			}
 			v.gate.Store(&Gate{Voting: &voting{Config: consensus.Config{Members: make([]ring.Replica, c.voters)}}})
-			tx := &v.newCommand(new(wire.Request)).tx
+			tx := &Turn{v}.newCommand(new(wire.Request)).tx
 			tx.log = &overlay.View{Time: logTime}
 			if err := tx.Write([]byte("k"), vnodes.Record{}); err != nil {
 				t.Fatalf("%s: %v", name, err)

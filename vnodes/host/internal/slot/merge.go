@@ -24,7 +24,7 @@ const (
 )
 
 // effect merges a coordinator's writes and answers when they are durable here.
-func (v *Vnode) effect(r *wire.Request) {
+func (v Turn) effect(r *wire.Request) {
 	if r.Flags&wire.FlagReserve == 0 {
 		if err := v.env.Writable("the write was not taken"); err != nil {
 			v.env.FailErr(r, err)
@@ -77,7 +77,7 @@ func (v *Vnode) MergeFrom(from Origin, writes []storage.Write) error {
 	}
 	v.Store.PrefetchReplaced(writes) // or the worker would wait for each
 	done := make(chan error, 1)
-	ok := v.Post(func(v *Vnode) {
+	ok := v.Post(func(v Turn) {
 		if err := v.Decide(admission.Merge).Err(); err != nil {
 			done <- err
 			return
@@ -96,8 +96,8 @@ func (v *Vnode) MergeFrom(from Origin, writes []storage.Write) error {
 
 // merge merges writes into the store. done is called when the result is durable, or at once
 // with the newer stamp or GC watermark that refuses a new write. Kept records below the
-// watermark are skipped. Worker only.
-func (v *Vnode) merge(writes []storage.Write, from Origin, done func(newer vnodes.Stamp, err error)) {
+// watermark are skipped.
+func (v Turn) merge(writes []storage.Write, from Origin, done func(newer vnodes.Stamp, err error)) {
 	changed, newer, err := v.reconcile(writes, nil, from)
 	if err == nil && from == FromHints {
 		changed, err = v.withDerived(changed)
@@ -112,8 +112,8 @@ func (v *Vnode) merge(writes []storage.Write, from Origin, done func(newer vnode
 }
 
 // news returns those of the merged writes that the user's vnode must learn of. Replicas of a log apply it and collect tombstones at
-// different times. So the records of one that leaves can differ from the leader's, although they hold nothing new. Worker only.
-func (v *Vnode) news(changed []storage.Write) []storage.Write {
+// different times. So the records of one that leaves can differ from the leader's, although they hold nothing new.
+func (v Turn) news(changed []storage.Write) []storage.Write {
 	l := v.Log()
 	if l == nil || v.Service.Invalidates {
 		return changed
@@ -129,8 +129,8 @@ func (v *Vnode) news(changed []storage.Write) []storage.Write {
 
 // reconcile appends to changed the records that merging writes would change, or returns the
 // newer stamp that refuses them. changed may alias writes. The result is valid until the next
-// call. Worker only.
-func (v *Vnode) reconcile(writes, changed []storage.Write, from Origin) ([]storage.Write, vnodes.Stamp, error) {
+// call.
+func (v Turn) reconcile(writes, changed []storage.Write, from Origin) ([]storage.Write, vnodes.Stamp, error) {
 	watermark := v.tooOld(from)
 	for i := range writes {
 		w := writes[i]
@@ -175,8 +175,8 @@ func (v *Vnode) tooOld(from Origin) uint64 {
 }
 
 // latest is the newest record under key. If it is looked at alone its value may lie in
-// the vnode's scratch memory. Worker only.
-func (v *Vnode) latest(key []byte, alone bool) (vnodes.Record, bool, error) {
+// the vnode's scratch memory.
+func (v Turn) latest(key []byte, alone bool) (vnodes.Record, bool, error) {
 	if alone {
 		return v.Store.LatestIn(key, &v.scratch)
 	}
@@ -222,8 +222,8 @@ func (v *Vnode) callMerge(key []byte, have, incoming vnodes.Record, fresh bool) 
 }
 
 // Append is the only way in which the records of a serving vnode change. done is called when the writes are durable,
-// or have failed. To learn of writes, register an [Observer]. Worker only.
-func (v *Vnode) Append(writes []storage.Write, done func(error)) {
+// or have failed. To learn of writes, register an [Observer].
+func (v Turn) Append(writes []storage.Write, done func(error)) {
 	for _, before := range v.observers.beforeAppend {
 		done = before(writes, done)
 	}

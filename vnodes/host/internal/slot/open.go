@@ -221,14 +221,14 @@ func (t *Table) detach(svc *service.Service, p ring.Partition) (*Vnode, error) {
 			return nil, nil
 		}
 		shut := false
-		ran := v.Do(func(v *Vnode) {
+		ran := v.Do(func(v Turn) {
 			g, ok := v.Gate().withoutFile()
 			if !ok {
 				return
 			}
 			t.mu.Lock()
 			refuseOpen()
-			t.cells[svc.Index][p].vnode.CompareAndSwap(v, nil)
+			t.cells[svc.Index][p].vnode.CompareAndSwap(v.vnode, nil)
 			t.mu.Unlock()
 			v.SetGate(g)
 			shut = true

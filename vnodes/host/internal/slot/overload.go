@@ -116,8 +116,8 @@ func (m *slowMethods) note(method string, slow bool) bool {
 	return score >= slowScore
 }
 
-// noteCommand warns of a method that is regularly slow. Worker only.
-func (v *Vnode) noteCommand(cmd []byte, took time.Duration) {
+// noteCommand warns of a method that is regularly slow.
+func (v Turn) noteCommand(cmd []byte, took time.Duration) {
 	slow := took >= slowCommandTime && !v.env.Valve.Pressed()
 	if !slow && len(v.slowMethods) == 0 {
 		return

@@ -40,8 +40,8 @@ type pace struct {
 // RunsCalls reports whether r is a step, a delivery or another command for deferred calls.
 func RunsCalls(r *wire.Request) bool { return forCalls(r) }
 
-// passDeliveries is the stage at which a delivery of messages lets callers go first. Worker only.
-func (v *Vnode) passDeliveries(r *wire.Request) (goesOn bool) {
+// passDeliveries is the stage at which a delivery of messages lets callers go first.
+func (v Turn) passDeliveries(r *wire.Request) (goesOn bool) {
 	if !v.deliveries.MustWait(r) {
 		return true
 	}
@@ -49,8 +49,8 @@ func (v *Vnode) passDeliveries(r *wire.Request) (goesOn bool) {
 	return false
 }
 
-// lineUp keeps a delivery for resumeDeliveries. Worker only.
-func (v *Vnode) lineUp(r *wire.Request) {
+// lineUp keeps a delivery for resumeDeliveries.
+func (v Turn) lineUp(r *wire.Request) {
 	from, _ := deliveries.SourceOf(r)
 	added := v.deliveries.Add(r, from)
 	if !added {
@@ -86,8 +86,8 @@ func (x *running) runInTurn() error {
 	return err
 }
 
-// skipsDelivery reports whether the delivery that is about to run only gets its receipt. Worker only.
-func (v *Vnode) skipsDelivery() bool {
+// skipsDelivery reports whether the delivery that is about to run only gets its receipt.
+func (v Turn) skipsDelivery() bool {
 	backlogHeld := v.deliveries.HasBacklog() && !v.May(admission.Backlog)
 	return v.deliveries.Overdue() || backlogHeld || v.beingRestored()
 }
@@ -101,5 +101,5 @@ func (n *nested) Yields(spent time.Duration) bool {
 	return spent > shortTurn && (v.inbox.Outstanding() > 1 || v.deliveries.Len() > 0 || !v.May(admission.Backlog))
 }
 
-// resumeDeliveries gives the line a turn. Worker only.
-func (v *Vnode) resumeDeliveries() { v.deliveries.Resume(v.handle) }
+// resumeDeliveries gives the line a turn.
+func (v Turn) resumeDeliveries() { v.deliveries.Resume(v.handle) }

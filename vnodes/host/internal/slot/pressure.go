@@ -28,8 +28,8 @@ func (v *Vnode) readsAreScarce() bool {
 	return v.inbox.Outstanding() > coldInbox && v.env.Disk != nil && v.env.Disk.ReadsWait()
 }
 
-// passDisk is the stage at which a write waits while a disk is behind. Worker only.
-func (v *Vnode) passDisk(r *wire.Request) (goesOn bool) {
+// passDisk is the stage at which a write waits while a disk is behind.
+func (v Turn) passDisk(r *wire.Request) (goesOn bool) {
 	if r.Op != wire.OpCommand && r.Op != wire.OpEffect {
 		return true
 	}
@@ -63,8 +63,8 @@ func (v *Vnode) refuseForDisk(r *wire.Request) {
 	v.env.Fail(r, wire.Overload, diskBehind)
 }
 
-// releaseWrites calls releaseQueue for each queue. Worker only.
-func (v *Vnode) releaseWrites() {
+// releaseWrites calls releaseQueue for each queue.
+func (v Turn) releaseWrites() {
 	wait := pressure.Recheck
 	for class := range diskqueue.Classes {
 		wait = min(wait, v.releaseQueue(class))
@@ -74,8 +74,8 @@ func (v *Vnode) releaseWrites() {
 }
 
 // releaseQueue runs the writes that the disks have room for, and refuses those that have waited too long. It returns when to go
-// on. Worker only.
-func (v *Vnode) releaseQueue(class diskqueue.Class) time.Duration {
+// on.
+func (v Turn) releaseQueue(class diskqueue.Class) time.Duration {
 	began := time.Now()
 	for v.waiting.Has(class) {
 		w, now := v.waiting.First(class), time.Now()
@@ -108,8 +108,8 @@ func (v *Vnode) pathIsFull(r *wire.Request) bool {
 	return v.mayWaitForLinks(r) && !v.pathOf(r).Bottleneck().HasRoom()
 }
 
-// claimDisk returns 0 if r may run now. Otherwise it returns when to ask again. Worker only.
-func (v *Vnode) claimDisk(class diskqueue.Class, r *wire.Request, now time.Time) time.Duration {
+// claimDisk returns 0 if r may run now. Otherwise it returns when to ask again.
+func (v Turn) claimDisk(class diskqueue.Class, r *wire.Request, now time.Time) time.Duration {
 	var log diskqueue.Replication
 	if r.Exact {
 		log = v.JoinLog().Replication()
@@ -135,8 +135,8 @@ func (v *Vnode) replicaSet() *consensus.Config {
 	return nil
 }
 
-// chargeDisk accounts for what a command has written. Worker only.
-func (v *Vnode) chargeDisk(r *wire.Request, writes []storage.Write) {
+// chargeDisk accounts for what a command has written.
+func (v Turn) chargeDisk(r *wire.Request, writes []storage.Write) {
 	v.rates.Note(r, writes)
 	v.links.sizes.Note(r, writes)
 }

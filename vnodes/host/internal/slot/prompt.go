@@ -15,15 +15,15 @@ const PromptSize = 32 << 10
 
 // runNow runs r here and now if it is prompt and nothing stands in its way.
 func (v *Vnode) runNow(r *wire.Request) bool {
-	return !v.env.Config.Off.Has(fastpath.PromptCommands) && v.inbox.Outstanding() == 0 && v.promptly(r) && v.TryTurn(func() { v.handle(r) })
+	return !v.env.Config.Off.Has(fastpath.PromptCommands) && v.inbox.Outstanding() == 0 && v.promptly(r) && v.TryTurn(func(v Turn) { v.handle(r) })
 }
 
 // TryTurn runs fn in the worker's place, if the worker is idle.
-func (v *Vnode) TryTurn(fn func()) bool {
+func (v *Vnode) TryTurn(fn func(Turn)) bool {
 	if v.Service.Invalidates && !v.Service.Quick { // only the worker can abandon an Invalidate
 		return false
 	}
-	return v.inbox.BorrowTurn(fn)
+	return v.inbox.BorrowTurn(func() { fn(Turn{v}) })
 }
 
 // WritesPromptly reports whether a write would wait neither for a file nor for memory.

@@ -55,7 +55,7 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 
 // answerInTurn answers a query that is not exact on the worker. One that has come here because of a range reads the latest
 // records, as a command does, and its reply waits until those are durable.
-func (v *Vnode) answerInTurn(r *wire.Request) {
+func (v Turn) answerInTurn(r *wire.Request) {
 	tx := v.newQueryTx(fromDurable)
 	if r.BetweenCommands {
 		tx.source = fromLatest

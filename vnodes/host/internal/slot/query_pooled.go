@@ -59,8 +59,8 @@ type answerer struct {
 // Queries returns the pool that runs the queries of services which are not Quick.
 func (t *Table) Queries() *querypool.Pool { return t.queries }
 
-// SubmitQuery has an admitted read of a service that is not Quick answered beside the worker. Worker only.
-func (v *Vnode) SubmitQuery(r *wire.Request) {
+// SubmitQuery has an admitted read of a service that is not Quick answered beside the worker.
+func (v Turn) SubmitQuery(r *wire.Request) {
 	q := v.newPooledQuery(r)
 	begun := q.begin(v.answerer.Load())
 	if !begun {

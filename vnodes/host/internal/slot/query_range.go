@@ -44,14 +44,14 @@ func (q *pooledQuery) stopWorker() {
 	}
 	ctx, cancel := context.WithTimeout(q.by.ctx, slowLimit) // the worker may be waiting for q, to close the user's vnode
 	defer cancel()
-	worker := querysync.Worker{Ended: v.done, Post: func(wait func()) { v.Post(func(*Vnode) { v.occupy(wait) }) }}
+	worker := querysync.Worker{Ended: v.done, Post: func(wait func()) { v.Post(func(v Turn) { v.occupy(wait) }) }}
 	q.resumeWorker = v.ranges.StopWorker(ctx, worker, func() bool {
 		return v.ranges.Commands() == q.commands && q.snapshot.Current() && v.answerer.Load() == q.by && q.stop.Err() == nil
 	})
 }
 
-// occupy spends the worker's turn on a query that may be slow. Calls wait for that as for a slow command. Worker only.
-func (v *Vnode) occupy(query func()) {
+// occupy spends the worker's turn on a query that may be slow. Calls wait for that as for a slow command.
+func (v Turn) occupy(query func()) {
 	v.ranges.Occupy(func() {
 		v.beginHandler()
 		query()
@@ -61,7 +61,7 @@ func (v *Vnode) occupy(query func()) {
 }
 
 // answerBetweenCommands is answerIn on the worker, for a service that is not Quick.
-func (v *Vnode) answerBetweenCommands(tx *queryTx, r *wire.Request) (reply []byte, err error) {
+func (v Turn) answerBetweenCommands(tx *queryTx, r *wire.Request) (reply []byte, err error) {
 	if v.table.queries.Suspended() {
 		return nil, errSuspended
 	}

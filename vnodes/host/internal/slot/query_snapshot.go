@@ -34,8 +34,8 @@ func (v *Vnode) needsUndo() bool {
 	return v.undo.InUse() || !v.Service.Plain || v.sole()
 }
 
-// keepReplaced saves the records that writes are about to replace, and wraps the done of their append. Worker only.
-func (v *Vnode) keepReplaced(writes []storage.Write, done func(error)) func(error) {
+// keepReplaced saves the records that writes are about to replace, and wraps the done of their append.
+func (v Turn) keepReplaced(writes []storage.Write, done func(error)) func(error) {
 	mayBeCold := v.Log() != nil && v.Store.IsLarge() // other writers than the log have just read these records
 	return v.undo.Keep(v.Store, writes, mayBeCold, done)
 }

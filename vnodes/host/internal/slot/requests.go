@@ -10,8 +10,8 @@ import (
 )
 
 // handle takes a request through its stages, and serves it if all let it go on. A stage that reports false has answered the
-// request, or holds it. A held request begins here again, because the gate may have changed while it waited. Worker only.
-func (v *Vnode) handle(r *wire.Request) {
+// request, or holds it. A held request begins here again, because the gate may have changed while it waited.
+func (v Turn) handle(r *wire.Request) {
 	grant, hasRoom := v.passLinks(r)
 	if grant != nil {
 		defer grant.Done()
@@ -22,8 +22,8 @@ func (v *Vnode) handle(r *wire.Request) {
 	}
 }
 
-// passAdmission is the stage that does with r what its verdict says. Worker only.
-func (v *Vnode) passAdmission(r *wire.Request) (goesOn bool) {
+// passAdmission is the stage that does with r what its verdict says.
+func (v Turn) passAdmission(r *wire.Request) (goesOn bool) {
 	if Late(r) {
 		v.env.Fail(r, wire.Deadline, "the deadline passed before the work was done")
 		return false
@@ -42,13 +42,13 @@ func (v *Vnode) passAdmission(r *wire.Request) (goesOn bool) {
 		v.Hold(r)
 		v.retryAfterHold()
 	case admission.WaitForLog:
-		v.Log().HoldUntilApplied(r)
+		v.Log().HoldUntilApplied(v, r)
 	}
 	return false
 }
 
-// Hold keeps r until the gate changes or r's deadline passes. Worker only.
-func (v *Vnode) Hold(r *wire.Request) {
+// Hold keeps r until the gate changes or r's deadline passes.
+func (v Turn) Hold(r *wire.Request) {
 	added := v.held.Add(r)
 	if !added {
 		v.env.Fail(r, wire.Overload, "too many requests wait for the partition to move")
@@ -56,8 +56,8 @@ func (v *Vnode) Hold(r *wire.Request) {
 }
 
 // RetryHeld gives held requests another try. They are older than all that wait for a link or the disk, and stay ahead of
-// those. If calls turn out to be slow, the rest of them return to the inbox's fair queue. Worker only.
-func (v *Vnode) RetryHeld() {
+// those. If calls turn out to be slow, the rest of them return to the inbox's fair queue.
+func (v Turn) RetryHeld() {
 	requests := v.held.TakeAll()
 	if len(requests) == 0 {
 		return
@@ -84,22 +84,22 @@ func (v *Vnode) RetryHeld() {
 	}
 }
 
-// failOverdue answers the held requests whose deadline has passed. Worker only.
-func (v *Vnode) failOverdue() {
+// failOverdue answers the held requests whose deadline has passed.
+func (v Turn) failOverdue() {
 	v.held.DropLate(func(r *wire.Request) {
 		v.env.Fail(r, wire.Deadline, "the partition was about to move or had no leader, and the deadline passed")
 	})
 }
 
-// serve runs a request that has passed all stages. Worker only.
-func (v *Vnode) serve(r *wire.Request) {
+// serve runs a request that has passed all stages.
+func (v Turn) serve(r *wire.Request) {
 	switch {
 	case r.Call.Imports():
 		v.importRecords(r)
 	case r.Op == wire.OpConsensus && v.ID.Fallback == "":
-		v.JoinLog().Handle(r)
+		v.JoinLog().Handle(v, r)
 	case r.Exact:
-		v.JoinLog().Serve(r)
+		v.JoinLog().Serve(v, r)
 	case r.Op == wire.OpEffect:
 		v.effect(r)
 	case r.Op == wire.OpCommand, r.Op == wire.OpRead:
@@ -109,8 +109,8 @@ func (v *Vnode) serve(r *wire.Request) {
 	}
 }
 
-// serveWithoutLog has the user's vnode answer a command or a query. Worker only.
-func (v *Vnode) serveWithoutLog(r *wire.Request) {
+// serveWithoutLog has the user's vnode answer a command or a query.
+func (v Turn) serveWithoutLog(r *wire.Request) {
 	ready := v.refreshFor(r)
 	if !ready {
 		return
@@ -136,8 +136,8 @@ func (v *Vnode) HasCommands() bool {
 	return v.inbox.HasCommands() || v.links.hasWaiting()
 }
 
-// hasPacedCalls reports whether calls wait for a flush, or for this leader to apply its log. Worker only.
-func (v *Vnode) hasPacedCalls() bool {
+// hasPacedCalls reports whether calls wait for a flush, or for this leader to apply its log.
+func (v Turn) hasPacedCalls() bool {
 	leads := v.Log() != nil && v.Log().Ready()
 	return v.waiting.Has(diskqueue.Callers) || leads && v.held.HasCalls()
 }
@@ -149,7 +149,7 @@ const drainPoll = 2 * time.Millisecond
 func (v *Vnode) Drain() bool {
 	for {
 		var more bool
-		ran := v.Do(func(v *Vnode) { more = v.HasCommands() || v.hasPacedCalls() })
+		ran := v.Do(func(v Turn) { more = v.HasCommands() || v.hasPacedCalls() })
 		if !ran || !more {
 			return ran
 		}
@@ -157,8 +157,8 @@ func (v *Vnode) Drain() bool {
 	}
 }
 
-// RunsSlowCalls reports whether something posted now would probably wait for a slow handler. Worker only.
-func (v *Vnode) RunsSlowCalls() bool { return v.inbox.RunsSlowCalls() }
+// RunsSlowCalls reports whether something posted now would probably wait for a slow handler.
+func (v Turn) RunsSlowCalls() bool { return v.inbox.RunsSlowCalls() }
 
 // Late reports whether r's deadline has passed, by the monotonic clock.
 func Late(r *wire.Request) bool { return !r.Deadline.IsZero() && time.Until(r.Deadline) <= 0 }

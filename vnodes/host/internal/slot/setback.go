@@ -68,8 +68,8 @@ type LeadJudge interface {
 	LeadEnded()
 }
 
-// noteLead records how Lead has ended, and tells the log. Worker only.
-func (v *Vnode) noteLead(err error, took time.Duration) {
+// noteLead records how Lead has ended, and tells the log.
+func (v Turn) noteLead(err error, took time.Duration) {
 	last := v.LastLead()
 	if !last.Failed() {
 		last = new(LeadResult)

@@ -42,7 +42,7 @@ func (t *Table) HoldSpanning() (release func()) {
 		}
 		close(*h.released.Swap(nil))
 		for v := range h.waiting {
-			v.Post((*Vnode).RetryHeld)
+			v.Post(Turn.RetryHeld)
 		}
 		h.waiting = nil
 	})
@@ -56,14 +56,14 @@ func (t *Table) HoldEnds() <-chan struct{} {
 	return nil
 }
 
-// retryAfterHold gives the vnode's held requests another try when the hold has ended. Worker only.
-func (v *Vnode) retryAfterHold() {
+// retryAfterHold gives the vnode's held requests another try when the hold has ended.
+func (v Turn) retryAfterHold() {
 	h := &v.table.spanHold
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.holders == 0 { // it has ended since the verdict
-		v.Post((*Vnode).RetryHeld)
+		v.Post(Turn.RetryHeld)
 		return
 	}
-	h.waiting[v] = struct{}{}
+	h.waiting[v.vnode] = struct{}{}
 }

@@ -35,11 +35,11 @@ func (v *Vnode) ahead(writes []storage.Write) bool {
 // restamped just above what they replaced, so that they hide neither later writes nor a retry
 // through another coordinator.
 func (x *running) Retract() {
-	x.v.Post(func(v *Vnode) { v.retract(x.tx.writes, x.tx.replaced) })
+	x.v.Post(func(v Turn) { v.retract(x.tx.writes, x.tx.replaced) })
 }
 
-// retract does the work of Retract. Worker only.
-func (v *Vnode) retract(writes []storage.Write, replaced []vnodes.Stamp) {
+// retract does the work of Retract.
+func (v Turn) retract(writes []storage.Write, replaced []vnodes.Stamp) {
 	var changed []storage.Write
 	for i, w := range writes {
 		have, ok, err := v.Store.Latest(w.Key)

@@ -185,10 +185,10 @@ func TestRetractDoesNotWaitForTheVnode(t *testing.T) {
 		w.Node(1).MustPut("a", "here")
 		v := hosttest.VnodeOf(w.Node(1).Host.Load(), hosttest.PartitionOf("a"))
 		busy, release := make(chan struct{}), make(chan struct{})
-		v.Post(func(*slot.Vnode) { close(busy); <-release })
+		v.Post(func(slot.Turn) { close(busy); <-release })
 		<-busy
 		for range 2 * slot.InboxSize {
-			v.Post(func(*slot.Vnode) {})
+			v.Post(func(slot.Turn) {})
 		}
 		returned := make(chan struct{})
 		go func() {

@@ -22,8 +22,8 @@ func (t *Table) HoldWhileDemoting(r *ring.Ring) {
 }
 
 // importRecords runs a wire.ImportCall. The other replicas get all its records, because an earlier try may have
-// reached only this one. Worker only.
-func (v *Vnode) importRecords(r *wire.Request) {
+// reached only this one.
+func (v Turn) importRecords(r *wire.Request) {
 	writes, err := v.toImport(r.Call.Body)
 	var changed []storage.Write
 	if err == nil {

@@ -20,8 +20,8 @@ func (n *nested) serveRelay(store calls.Store, body []byte) ([]byte, error) {
 }
 
 // elseOf implements tasks.Else. A failure of the service's code is logged, and must not keep an operator from dropping
-// the task. Worker only.
-func (v *Vnode) elseOf(task *calls.Call, why error) []byte {
+// the task.
+func (v Turn) elseOf(task *calls.Call, why error) []byte {
 	user, ok := v.User().(vnodes.Tasker)
 	if !ok {
 		return nil

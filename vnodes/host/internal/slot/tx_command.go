@@ -170,7 +170,7 @@ func (t *commandTx) indexed(key []byte) *storage.Write {
 
 func (t *commandTx) Ascend(from []byte, fn visit) error {
 	if t.parent == nil {
-		t.v.awaitEarlierWrites() // it may be rebuilding its fields
+		t.command.v.awaitEarlierWrites() // it may be rebuilding its fields
 		return t.ascend(from, fn)
 	}
 	var earlier overlay.Overlay // the earlier parts count as stored

@@ -42,8 +42,8 @@ type instance struct {
 	sampled atomic.Bool // see sampleSlots
 }
 
-// Changed is called before writes that no command of the user's vnode has made are stored. Worker only.
-func (v *Vnode) Changed(writes []storage.Write) {
+// Changed is called before writes that no command of the user's vnode has made are stored.
+func (v Turn) Changed(writes []storage.Write) {
 	if len(writes) == 0 {
 		return
 	}
@@ -55,8 +55,8 @@ func (v *Vnode) Changed(writes []storage.Write) {
 	}
 }
 
-// invalidate tells inv of the keys of writes. Worker only.
-func (v *Vnode) invalidate(inv vnodes.Invalidator, writes []storage.Write) (err error) {
+// invalidate tells inv of the keys of writes.
+func (v Turn) invalidate(inv vnodes.Invalidator, writes []storage.Write) (err error) {
 	defer func() {
 		if why := recover(); why != nil {
 			err = v.env.Panicked(v.Service, v.ID.Partition, why)
@@ -107,8 +107,8 @@ func (v *Vnode) needsCurrent(r *wire.Request) bool {
 }
 
 // refreshFor makes the user's vnode ready to serve r. If it reports false, r has been answered or
-// queued. Worker only.
-func (v *Vnode) refreshFor(r *wire.Request) bool {
+// queued.
+func (v Turn) refreshFor(r *wire.Request) bool {
 	if !v.outdated() || !v.needsCurrent(r) {
 		return true
 	}
@@ -128,8 +128,8 @@ func (v *Vnode) refreshFor(r *wire.Request) bool {
 }
 
 // refresh replaces the user's vnode if it is stale. Reads see only durable records, so for one of
-// those it also waits for earlier writes. Worker only.
-func (v *Vnode) refresh(read bool) error {
+// those it also waits for earlier writes.
+func (v Turn) refresh(read bool) error {
 	if v.stale.Load() {
 		if err := v.renew(); err != nil {
 			return err
@@ -142,21 +142,21 @@ func (v *Vnode) refresh(read bool) error {
 }
 
 // awaitEarlierWrites waits until the writes from before the user's vnode was made are durable or have
-// failed. Worker only.
-func (v *Vnode) awaitEarlierWrites() {
+// failed.
+func (v Turn) awaitEarlierWrites() {
 	if v.unsynced.Load() > 0 {
 		_ = v.Store.Sync() // each write's own caller gets the error
 	}
 }
 
-// renew closes the user's vnode, which is stale, and opens a new one. Worker only.
-func (v *Vnode) renew() error {
+// renew closes the user's vnode, which is stale, and opens a new one.
+func (v Turn) renew() error {
 	v.unsynced.Add(1)
 	v.stale.Store(false)
 	v.lanes.Reset()
 	v.unnamed.Store(false)
 	if l := v.Log(); l != nil {
-		l.UserReplaced()
+		l.UserReplaced(v)
 	}
 	v.closeUser()
 	err := v.openUser()
@@ -164,8 +164,8 @@ func (v *Vnode) renew() error {
 	return err
 }
 
-// openUser makes and opens the user's vnode. If that fails, the slot is lost. Worker only.
-func (v *Vnode) openUser() error {
+// openUser makes and opens the user's vnode. If that fails, the slot is lost.
+func (v Turn) openUser() error {
 	v.served = false
 	life, cancel := context.WithCancel(v.env.Ctx)
 	v.life = life
@@ -196,8 +196,8 @@ func (v *Vnode) openUser() error {
 	return wire.Errorf(wire.Unavailable, "%s", reason)
 }
 
-// newUser calls the service's New. Worker only.
-func (v *Vnode) newUser() (vnodes.Vnode, error) {
+// newUser calls the service's New.
+func (v Turn) newUser() (vnodes.Vnode, error) {
 	var made vnodes.Vnode
 	err := v.callHook(v.env.Ctx, "New", nil, func() error {
 		made = v.Service.New(v.ID.Partition)
@@ -213,8 +213,8 @@ func (v *Vnode) newUser() (vnodes.Vnode, error) {
 }
 
 // closeUser ends the context of the user's vnode, and closes it. Its duty has been told why. Its pooled queries run on, unless
-// it is a Closer, which is promised that they have ended. Worker only.
-func (v *Vnode) closeUser() {
+// it is a Closer, which is promised that they have ended.
+func (v Turn) closeUser() {
 	v.begun.Store(false)
 	v.cancel()
 	v.term.end()
@@ -266,8 +266,8 @@ func (v *Vnode) runHook(ctx context.Context, name string, fn func() error) conta
 	return result
 }
 
-// TellHandoff tells the user's vnode how a handoff has ended. Worker only.
-func (v *Vnode) TellHandoff(to ring.NodeID, committed bool) {
+// TellHandoff tells the user's vnode how a handoff has ended.
+func (v Turn) TellHandoff(to ring.NodeID, committed bool) {
 	user := *v.user.Load()
 	if f, ok := user.(vnodes.HandoffFinisher); ok && committed {
 		v.hook(v.env.Ctx, "HandoffFinished", func() error { f.HandoffFinished(to); return nil })
@@ -283,7 +283,7 @@ func (v *Vnode) HandoffStarting(to ring.NodeID) error {
 		return nil
 	}
 	var err error
-	ran := v.Do(func(v *Vnode) {
+	ran := v.Do(func(v Turn) {
 		if starter, ok := (*v.user.Load()).(vnodes.HandoffStarter); ok {
 			result := v.runHook(v.env.Ctx, "HandoffStarting", func() error { return starter.HandoffStarting(to) })
 			if result.Failure == nil { // one that hangs has not refused

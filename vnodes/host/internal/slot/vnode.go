@@ -23,7 +23,7 @@ import (
 
 // Vnode is one running vnode: a worker that runs commands, appends to the store and
 // swaps the gate. Prompt requests run on the caller's goroutine instead; see prompt.go.
-// "Worker only" means that the caller holds the inbox's turn.
+// The fields that say "worker only" belong to whoever has the [Turn].
 //
 // The package's comment shows where a request can wait. Each of those parts keeps its own order and bounds, and knows
 // nothing of the vnode. The Vnode moves requests between them and answers them.
@@ -39,7 +39,7 @@ type Vnode struct {
 	meter   meter
 	doubts  atomic.Uint32 // incremented when hints for the slot may exist; see Doubt
 	applied atomic.Uint32 // doubts as of the current gate
-	inbox   inbox.Inbox[*Vnode]
+	inbox   inbox.Inbox[Turn]
 	ID      service.VnodeID
 
 	scratch  []byte           // for the record that a merge looks at; worker only
@@ -68,10 +68,10 @@ type Vnode struct {
 }
 
 // message is what the inbox hands to the worker.
-type message = inbox.Message[*Vnode]
+type message = inbox.Message[Turn]
 
 // open is the first thing that the worker does.
-func (v *Vnode) open() {
+func (v Turn) open() {
 	if v.ID.Fallback == "" && v.table.Logs.Unfinished(v.Service, v.ID.Partition) {
 		v.JoinLog()
 	}
@@ -79,7 +79,7 @@ func (v *Vnode) open() {
 }
 
 // runMessage runs what the inbox has handed to the worker.
-func (v *Vnode) runMessage(m message) {
+func (v Turn) runMessage(m message) {
 	if m.Do != nil {
 		m.Do(v)
 		return
@@ -88,9 +88,9 @@ func (v *Vnode) runMessage(m message) {
 }
 
 // end is the last thing that the worker does.
-func (v *Vnode) end() {
+func (v Turn) end() {
 	if l := v.Log(); l != nil {
-		l.Stop()
+		l.Stop(v)
 	}
 	for _, r := range v.held.Stop() {
 		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
@@ -231,9 +231,9 @@ func (v *Vnode) refuseStopped(r *wire.Request) {
 }
 
 // Do runs fn in the worker and waits for it; false if the vnode has stopped.
-func (v *Vnode) Do(fn func(*Vnode)) bool {
+func (v *Vnode) Do(fn func(Turn)) bool {
 	ran := make(chan struct{})
-	posted := v.Post(func(v *Vnode) {
+	posted := v.Post(func(v Turn) {
 		fn(v)
 		close(ran)
 	})
@@ -245,19 +245,19 @@ func (v *Vnode) Do(fn func(*Vnode)) bool {
 }
 
 // Post is Do without waiting for fn.
-func (v *Vnode) Post(fn func(*Vnode)) bool { return v.inbox.Offer(message{Do: fn}) == inbox.Entered }
+func (v *Vnode) Post(fn func(Turn)) bool { return v.inbox.Offer(message{Do: fn}) == inbox.Entered }
 
 // Idle waits until the worker has run what is queued now, unless it is overloaded or ctx ends. Like Do, it does not wait
 // for a backlog of callers' requests.
-func (v *Vnode) Idle(ctx context.Context) error { return v.Await(ctx, func(*Vnode) {}) }
+func (v *Vnode) Idle(ctx context.Context) error { return v.Await(ctx, func(Turn) {}) }
 
 // Await is Idle, and has the worker run fn then.
-func (v *Vnode) Await(ctx context.Context, fn func(*Vnode)) error {
+func (v *Vnode) Await(ctx context.Context, fn func(Turn)) error {
 	if v.inbox.Overloaded() {
 		return wire.Errorf(wire.Overload, "the vnode's queue is full")
 	}
 	ran := make(chan struct{})
-	posted := v.Post(func(v *Vnode) {
+	posted := v.Post(func(v Turn) {
 		fn(v)
 		close(ran)
 	})

@@ -45,18 +45,18 @@ type workers struct {
 // shift is one goroutine of a worker.
 type shift struct {
 	v        *Vnode
-	watchdog inbox.Watchdog[*Vnode] // used by Table.watch only
-	strained time.Duration          // likewise; see watchLoad
+	watchdog inbox.Watchdog[Turn] // used by Table.watch only
+	strained time.Duration        // likewise; see watchLoad
 }
 
 // startWorker starts a vnode on st.
 func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *slotstore.Store, g Gate) *Vnode {
 	v := &Vnode{ID: id, Service: svc, env: t.Env, table: t, Store: st, done: make(chan struct{})}
 	v.inbox.Init(func() { t.running.Go(func() { t.runShift(v, false) }) }, v.refuseCall)
-	v.held.Wake = func() { v.Post((*Vnode).failOverdue) }
-	v.waiting = diskqueue.Queues{Valve: t.Valve, Wake: func() { v.Post((*Vnode).releaseWrites) }}
+	v.held.Wake = func() { v.Post(Turn.failOverdue) }
+	v.waiting = diskqueue.Queues{Valve: t.Valve, Wake: func() { v.Post(Turn.releaseWrites) }}
 	v.rates.Env = t.Env
-	v.deliveries.Wake = func() bool { return v.Post((*Vnode).resumeDeliveries) }
+	v.deliveries.Wake = func() bool { return v.Post(Turn.resumeDeliveries) }
 	v.undo.Budget = t.undoBudget
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
@@ -76,12 +76,13 @@ func (t *Table) runShift(v *Vnode, first bool) {
 	t.liveMu.Lock()
 	t.shifts[s] = struct{}{}
 	t.liveMu.Unlock()
+	turn := Turn{v}
 	if first {
-		v.inbox.FirstTurn(v.open)
+		v.inbox.FirstTurn(turn.open)
 	}
-	closed := v.inbox.Run(v.runMessage)
+	closed := v.inbox.Run(turn.runMessage)
 	if closed {
-		v.inbox.LastTurn(v.end)
+		v.inbox.LastTurn(turn.end)
 	}
 	t.liveMu.Lock()
 	defer t.liveMu.Unlock()
@@ -128,7 +129,7 @@ func (t *Table) LastCommands() {
 	defer limit.Stop()
 	for _, v := range t.WithFallbacks() {
 		idle := make(chan struct{})
-		if !v.Post(func(*Vnode) { close(idle) }) {
+		if !v.Post(func(Turn) { close(idle) }) {
 			continue // it has stopped
 		}
 		select {

@@ -124,7 +124,7 @@ func TestFullQueue(t *testing.T) {
 			t.Errorf("%d queued, %d refused", len(queued), refused)
 		}
 		v := hosttest.VnodeOf(n.Host.Load(), 1)
-		if !v.Post(func(*slot.Vnode) {}) {
+		if !v.Post(func(slot.Turn) {}) {
 			t.Fatal("the worker has stopped")
 		}
 		if got := <-queueAt(n, key, "late"); got.Code != wire.Overload {
@@ -151,7 +151,7 @@ func TestRequestWhileAStuckVnodeIsStopped(t *testing.T) {
 		v := hosttest.VnodeOf(n.Host.Load(), 1)
 		stopped := make(chan struct{})
 		go func() { v.Stop(); close(stopped) }()
-		w.Until("somebody waits to stop it", func() bool { return !v.Post(func(*slot.Vnode) {}) })
+		w.Until("somebody waits to stop it", func() bool { return !v.Post(func(slot.Turn) {}) })
 		if got := <-queueAt(n, key, "late"); got.Code != wire.Moved {
 			t.Errorf("while it is being stopped: %v", got)
 		}

@@ -29,7 +29,7 @@ func (t workflowHost) TakeResident() txstate.Resident {
 }
 
 func (t workflowHost) KeepResident(r txstate.Resident, bytes int64) bool {
-	v := t.v
+	v := t.command.v
 	if v.residence.set == nil {
 		v.residence.set = residents.NewSet(v.env.Residents)
 	}
@@ -46,16 +46,16 @@ func (v *Vnode) expireResident(o hidden.Owner) {
 	}
 }
 
-// planSweep has sweepResidents called, if there are any. Worker only.
-func (v *Vnode) planSweep() {
+// planSweep has sweepResidents called, if there are any.
+func (v Turn) planSweep() {
 	if v.residence.sweep == nil && v.residence.set.Len() > 0 {
-		v.residence.sweep = time.AfterFunc(residents.SweepEvery, func() { v.Post((*Vnode).sweepResidents) })
+		v.residence.sweep = time.AfterFunc(residents.SweepEvery, func() { v.Post(Turn.sweepResidents) })
 	}
 }
 
 // sweepResidents dismisses those that are idle. A stale vnode is closed only at its next command, which never comes on a
-// replica that has lost the lead, so its residents all leave here. Worker only.
-func (v *Vnode) sweepResidents() {
+// replica that has lost the lead, so its residents all leave here.
+func (v Turn) sweepResidents() {
 	v.cancelSweep()
 	if v.Stale() {
 		v.dismissAllResidents()
@@ -72,8 +72,8 @@ func (v *Vnode) cancelSweep() {
 	}
 }
 
-// dismissAllResidents ends every resident of the vnode. Worker only.
-func (v *Vnode) dismissAllResidents() {
+// dismissAllResidents ends every resident of the vnode.
+func (v Turn) dismissAllResidents() {
 	if v.residence.set != nil {
 		v.cancelSweep()
 		v.dismiss(v.residence.set.Clear())
@@ -82,8 +82,8 @@ func (v *Vnode) dismissAllResidents() {
 
 // dismiss ends residents, and waits for them, so that their deferred functions do not run beside the partition's next
 // command. If one hangs, it is abandoned like a handler whose context has ended. The others have been told by then, and
-// are not waited for, since each could take as long. Worker only.
-func (v *Vnode) dismiss(leaving map[residents.Key]txstate.Resident) {
+// are not waited for, since each could take as long.
+func (v Turn) dismiss(leaving map[residents.Key]txstate.Resident) {
 	ends := make(map[residents.Key]<-chan struct{}, len(leaving))
 	for key, r := range leaving {
 		ends[key] = r.Dismiss()

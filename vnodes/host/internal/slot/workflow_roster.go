@@ -171,7 +171,7 @@ func (x *runIndex) selectRuns(ctx context.Context, q *roster.Query) (*roster.Sel
 	var selection *roster.Selection
 	var failed error
 	answered := false
-	advance := func(*Vnode) {
+	advance := func(Turn) {
 		stale := x.runs == nil || x.next == nil && x.runs.Stale(q)
 		if stale || x.wrong.Load() {
 			x.begin()

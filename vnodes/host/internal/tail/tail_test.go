@@ -32,7 +32,7 @@ func TestTailBegunDuringAppend(t *testing.T) {
 		n.MustPut("a", "creates the file")
 		st := &startingStore{v: hosttest.VnodeOf(n.Host.Load(), hosttest.PartitionOf("a"))}
 		synctest.Wait()
-		st.v.Do(func(v *slot.Vnode) {
+		st.v.Do(func(v slot.Turn) {
 			st.Store = v.Store.Use(st)
 			defer v.Store.Use(st.Store)
 			v.Append([]storage.Write{hosttest.Write("k", "v", 1)}, func(error) {})

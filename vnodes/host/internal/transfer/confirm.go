@@ -116,7 +116,7 @@ func openSlot(slots *slot.Table, name string, p ring.Partition) (*slot.Vnode, er
 	if err != nil {
 		return nil, err
 	}
-	v.Do(func(*slot.Vnode) {}) // a new gate may be on its way
+	v.Do(func(slot.Turn) {}) // a new gate may be on its way
 	return v, nil
 }
 
