@@ -56,7 +56,8 @@ func (n *Node) Err() error { return n.inner().Err() }
 //   - shuts the servers down, which lets their requests finish;
 //   - if requests are still open after three seconds, ends the subscriptions that they may be waiting for: [Node.Follow], a
 //     workflow's Result and a watcher of keys return [ErrClosed];
-//   - lets WhileLeading resign on other nodes, if their partitions have no majority without this one;
+//   - lets WhileLeading resign on other nodes, if their partitions have no majority without this one, again for up to
+//     Config.TaskGrace;
 //   - closes the node.
 //
 // The order is different if no other node can take over, as in a cluster of one node, because open requests may be
@@ -80,7 +81,7 @@ func (n *Node) Shutdown(ctx context.Context, servers ...*http.Server) error {
 
 // Close stops the node, after Config.ShutdownDelay, and waits for its goroutines. Its data stays.
 // It interrupts running tasks, which are then tried again, and calls of WhileLeading; [Node.Shutdown] lets them finish.
-// After a [Node.Drain], it lets WhileLeading resign on other nodes, as Shutdown does.
+// After a [Node.Drain], it gives WhileLeading 3 seconds to resign on other nodes whose partitions need this one.
 func (n *Node) Close() error {
 	n.inner().AwaitWithdrawal()
 	return n.inner().Close()

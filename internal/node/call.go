@@ -17,6 +17,19 @@ import (
 
 // Command implements ringcore.Node.Command.
 func (n *Node) Command(ctx context.Context, service string, call wire.Call) ([]byte, error) {
+	if header.FromLeader(call.Body) {
+		return nil, errNotFromLeader
+	}
+	return leadershipCaller{n}.Command(ctx, service, call)
+}
+
+// A program may forward its own clients' bodies to its node, so that must not believe the mark either.
+var errNotFromLeader = wire.Errorf(wire.BadRequest, "only a Leadership may call as a partition's leader")
+
+// leadershipCaller is the node as the calls of WhileLeading use it. Its commands may have the mark header.Leader.
+type leadershipCaller struct{ *Node }
+
+func (n leadershipCaller) Command(ctx context.Context, service string, call wire.Call) ([]byte, error) {
 	c, err := n.servingCall(ctx, service, call.Body)
 	if err != nil {
 		return nil, err
@@ -65,6 +78,10 @@ func (n *Node) runBatch(service string, calls []wire.Call, each func(i int, repl
 	}
 	if slices.ContainsFunc(calls, func(call wire.Call) bool { return header.NamesUser(call.Body) }) {
 		refuseAll(calls, enduser.ErrUnvouched, each)
+		return
+	}
+	if slices.ContainsFunc(calls, func(call wire.Call) bool { return header.FromLeader(call.Body) }) {
+		refuseAll(calls, errNotFromLeader, each)
 		return
 	}
 	calls = slices.Clone(calls)

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -29,11 +30,18 @@ func (n *Node) StageJoin(ctx context.Context, seed string, discard bool) error {
 	return n.joinBy(ctx, &joinIntent{Seeds: []string{seed}, Discard: discard, Staged: true})
 }
 
+var errAlreadyJoining = wire.Errorf(wire.Refused, "this node is already joining a cluster")
+
 func (n *Node) joinBy(ctx context.Context, intent *joinIntent) error {
 	if err := n.mayJoin(ctx, intent.Seeds[0]); err != nil {
 		return err
 	}
-	if err := n.intendJoin(intent); err != nil {
+	c := n.core.Load()
+	if c == nil {
+		return errAlreadyJoining
+	}
+	// What WhileLeading saves is data too, which the join must not drop unasked.
+	if err := c.vnodes().AfterResigning(ctx, resignation.Scope{}, func() error { return n.intendJoin(intent) }); err != nil {
 		return err
 	}
 	err := n.join(ctx)
@@ -59,7 +67,7 @@ func (n *Node) mayJoin(ctx context.Context, seed string) error {
 	}
 	c := n.core.Load()
 	if c == nil || n.joining.Load() {
-		return wire.Errorf(wire.Refused, "this node is already joining a cluster")
+		return errAlreadyJoining
 	}
 	i, err := introduceWithin(ctx, 2*time.Second, seed, c.identity(), c.introduction())
 	switch {
@@ -91,7 +99,7 @@ func (n *Node) intendJoin(intent *joinIntent) error {
 	defer n.lifecycle.Unlock()
 	c := n.core.Load()
 	if c == nil || n.closed || n.joining.Swap(true) {
-		return wire.Errorf(wire.Refused, "this node is already joining a cluster")
+		return errAlreadyJoining
 	}
 	c.vnodes().Freeze(true)
 	held, err := c.vnodes().Records()

@@ -45,8 +45,7 @@ type Node struct {
 
 	startPauses atomic.Pointer[[]string] // see pausedAtStart
 
-	resigned    atomic.Bool // Resign was called
-	othersAsked sync.Once   // see letOthersResign
+	othersAsked atomic.Bool // see LetOthersResign
 	failedSaves failedSaves
 
 	kvOnce sync.Once

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -60,10 +61,15 @@ func (c *core) convert(locks *kv.LockBarrier) error {
 		return errors.New("transactions from before the change still hold locks")
 	}
 	propose := func() error { return c.proposePolicy(metadata.Converted(c.self.ID, basis)) }
-	if lowersReplicas(policy) { // the last node to report makes the lower count take effect, which may depose all leaders
-		return c.vnodes().AfterResigning(c.ctx, resignation.Scope{}, propose)
+	if !lowersReplicas(policy) {
+		return propose()
 	}
-	return propose()
+	// The last node to report makes the lower count take effect, which may depose all leaders. Without a majority of raft's voters,
+	// each retry would keep their calls of WhileLeading resigned.
+	if c.meta.LeaderContact() > c.trips.Wait(time.Second, roundtrip.Call) {
+		return errors.New("raft has no leader")
+	}
+	return c.vnodes().AfterResigning(c.ctx, resignation.Scope{}, propose)
 }
 
 func lowersReplicas(policy *ring.Policy) bool {

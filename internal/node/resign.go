@@ -13,11 +13,7 @@ import (
 // Resign has this node's calls return, for a stop that does not wait for tasks.
 func (n *Node) Resign(ctx context.Context) error {
 	c := n.core.Load()
-	if c == nil {
-		return nil
-	}
-	n.resigned.Store(true)
-	if c.tries.Leading() == 0 {
+	if c == nil || c.tries.Leading() == 0 {
 		return nil
 	}
 	c.tries.Hold(true)
@@ -25,20 +21,25 @@ func (n *Node) Resign(ctx context.Context) error {
 	return c.tries.AwaitResignation(ctx)
 }
 
-// letOthersResign has the calls on other nodes return if this one takes their majority away. It is the last step before a planned
-// stop, and not a part of the drain, which may last for hours. The calls share the grace of the stop, but always get a moment.
-func (n *Node) letOthersResign(ctx context.Context) {
-	n.othersAsked.Do(func() {
-		c := n.core.Load()
-		if c == nil || n.closing.Load() || n.failure.Load() != nil {
-			return
-		}
-		if planned := n.resigned.Load() || c.tries.Held(); !planned {
-			return
-		}
-		c.tries.Hold(true)
-		c.vnodes().AskBeforeStop(ctx, max(c.tries.GraceLeft(), min(resignation.ShortGrace, c.tries.Grace())))
-	})
+// LetOthersResign has the calls on other nodes return if this one takes their majority away, and waits for at most the grace. It is
+// the last step before a planned stop, and not a part of the drain, which may last for hours. Only its first call does anything.
+func (n *Node) LetOthersResign(ctx context.Context) {
+	asked := n.othersAsked.Swap(true)
+	c := n.core.Load()
+	if asked || c == nil || n.closing.Load() {
+		return
+	}
+	c.vnodes().AskBeforeStop(ctx)
+}
+
+// letOthersResignBriefly is for Close, which nothing can cancel. The stop is a planned one if the node drains.
+func (n *Node) letOthersResignBriefly() {
+	if c := n.core.Load(); c == nil || !c.tries.Held() || n.failure.Load() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), resignation.ShortGrace)
+	defer cancel()
+	n.LetOthersResign(ctx)
 }
 
 // failedSaves collects the errors of the calls that resign during Shutdown.

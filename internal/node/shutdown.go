@@ -31,7 +31,7 @@ func (n *Node) Shutdown(ctx context.Context, servers []*http.Server) error {
 	}
 	requestsErr := stopServing(ctx, servers)
 	tasksErr := n.awaitLastTasks(ctx)
-	n.letOthersResign(ctx)
+	n.LetOthersResign(ctx)
 	stop := context.AfterFunc(ctx, n.handlers.ShortenGrace)
 	defer stop()
 	_ = n.Close() // Err returns its error, or the failure that has preceded it

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"net"
 )
@@ -40,7 +39,7 @@ func (n *Node) stop() {
 
 // Close stops the node and waits for all that it runs. Its data stays.
 func (n *Node) Close() error {
-	n.letOthersResign(context.Background())
+	n.letOthersResignBriefly()
 	if !n.closing.Swap(true) {
 		n.handlers.Hurry()
 		n.lifecycle.Lock()

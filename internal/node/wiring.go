@@ -298,7 +298,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Dialer:        dialer{c},
 		Sender:        c.peers,
 		Command:       c.n.Command,
-		Caller:        c.n,
+		Caller:        leadershipCaller{c.n},
 		Serves:        func() bool { return c.n.core.Load() == c && c.n.whyNotServing() == "" },
 		Paused:        c.brake.paused,
 		AskToResign:   c.askToResign,

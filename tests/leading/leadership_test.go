@@ -132,6 +132,9 @@ func TestLeadershipCallsTheInternalCommandsOfItsService(t *testing.T) {
 			marked.Body = header.Header{Marks: header.Leader}.Wrap(marked.Body)
 			_, err = typed.Client(c.Client(client.Config{})).Command(t.Context(), service, marked)
 			c.WantError(err, "only nodes")
+			_, err = c.Node(0).Command(t.Context(), service, marked)
+			c.WantError(err, "only a Leadership")
+			c.Node(0).Commands(t.Context(), service, []wire.Call{marked}, func(_ int, _ []byte, err error) { c.WantError(err, "only a Leadership") })
 			inBatch := ringcore.Call{Key: marked.Key, Body: batch.Append(nil, marked.Key, marked.Body)}
 			replies, err := typed.Client(c.Client(client.Config{})).Command(t.Context(), service, inBatch)
 			c.Must(err)
@@ -154,7 +157,7 @@ func TestInternalCommandsOfALeadershipWaitForTheUpgrade(t *testing.T) {
 		passedOn, err := inner.Call("k", none{}) // as an older member would, for a client
 		c.Must(err)
 		passedOn.Body = header.Header{Marks: header.Leader}.Wrap(passedOn.Body)
-		_, err = c.Node(0).Command(t.Context(), service, passedOn)
+		_, err = c.Node(0).Parts().Router.Command(t.Context(), service, passedOn)
 		if !errors.Is(err, ringcore.ErrNotSupported) {
 			t.Errorf("a marked call has the error %v", err)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 )
@@ -587,4 +588,56 @@ func TestReplacementsWithoutDisksInterruptNoCall(t *testing.T) {
 			t.Errorf("the services warn: %q", warnings)
 		}
 	})
+}
+
+func TestJoinDropsNoMemoryUnasked(t *testing.T) {
+	testcluster.Simulate(t, 1, config(3, ingesters(new(atomic.Int64))), func(t *testing.T, c *testcluster.Cluster) {
+		lone := c.Join(testcluster.Alone)
+		time.Sleep(time.Second)
+		do(t, lone, sample, "0")
+		c.WantError(lone.Join(t.Context(), c.Node(0).Info().Addr, false), "which the join would delete")
+		wantCounted(t, lone, [series]int{1})
+	})
+}
+
+func saveSlowly(ctx context.Context, _ *ringcore.Leadership) error {
+	system.Sleep(ctx, 15*time.Second)
+	return ctx.Err()
+}
+
+func TestSlowSaveHasItsWholeGraceAtAStop(t *testing.T) {
+	for name, stop := range map[string]func(*testing.T, *testcluster.Cluster){
+		"of a needed node": func(t *testing.T, c *testcluster.Cluster) {
+			c.Stop(c.Node(2))
+			time.Sleep(5 * time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 35*time.Second)
+			defer cancel()
+			c.Must(c.Node(1).Shutdown(ctx, nil))
+		},
+		"during which the service is paused": func(t *testing.T, c *testcluster.Cluster) {
+			var stopping sync.WaitGroup
+			stopping.Go(func() { c.Must(c.Node(0).Shutdown(t.Context(), nil)) })
+			time.Sleep(13 * time.Second)
+			_, err := c.Node(1).Admin().(admin.ServiceBrake).SetPaused(t.Context(), service, true)
+			c.Must(err)
+			stopping.Wait()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateLastWords(t, 3, saveSlowly, func(t *testing.T, c *testcluster.Cluster) {
+				stop(t, c)
+				time.Sleep(time.Second)
+				for _, warning := range c.Warnings() {
+					if strings.Contains(warning, " on n1 ") { // the pause gives the calls on other nodes only 3 s
+						t.Error(warning)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestShutdownIgnoresTheEndOfAFunctionsOwnContext(t *testing.T) {
+	canceled := func(context.Context, *ringcore.Leadership) error { return fmt.Errorf("poll: %w", context.Canceled) }
+	simulateLastWords(t, 1, canceled, func(t *testing.T, c *testcluster.Cluster) { c.Must(c.Node(0).Shutdown(t.Context(), nil)) })
 }

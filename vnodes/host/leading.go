@@ -2,7 +2,6 @@ package host
 
 import (
 	"context"
-	"time"
 
 	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/vnodes/host/internal/leading"
@@ -14,10 +13,8 @@ func (m *Manager) AfterResigning(ctx context.Context, scope resignation.Scope, a
 	return m.leading.AfterResigning(ctx, scope, resignation.ShortGrace, act)
 }
 
-// AskBeforeStop has the calls of WhileLeading return on the members whose majority needs this node. It waits for at most patience.
-func (m *Manager) AskBeforeStop(ctx context.Context, patience time.Duration) {
-	m.leading.AskBeforeStop(ctx, patience)
-}
+// AskBeforeStop has the calls of WhileLeading return on the members whose majority needs this node. It waits for at most the grace.
+func (m *Manager) AskBeforeStop(ctx context.Context) { m.leading.AskBeforeStop(ctx) }
 
 // AnswerResignation is this node's side of another's AfterResigning or AskBeforeStop.
 func (m *Manager) AnswerResignation(ctx context.Context, r resignation.Request) (running int, err error) {

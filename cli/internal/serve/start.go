@@ -149,6 +149,9 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 		own.windDown(n, drain)
 		own.stop() // first: they use the node
 	}
+	if ctx.Err() != nil {
+		letOthersResign(n)
+	}
 	switch closeErr := n.Close(); {
 	case err != nil: // what fails after that is its consequence, and logged
 		return false, fmt.Errorf("node %s stopped: %w", n.Info().Name, err)
@@ -187,6 +190,13 @@ func finishTasks(n base.RunningNode) {
 func resign(n base.RunningNode) {
 	if node, ok := n.(*ringcore.Node); ok {
 		_ = inner(node).Resign(context.Background()) // it fails only when its context ends
+	}
+}
+
+// letOthersResign lets the calls of WhileLeading save their memory on the nodes whose majority needs this one.
+func letOthersResign(n base.RunningNode) {
+	if node, ok := n.(*ringcore.Node); ok {
+		inner(node).LetOthersResign(context.Background())
 	}
 }
 

@@ -55,13 +55,15 @@ type Request struct {
 // Call sends a request to a member, and returns its answer. It must limit its own time.
 type Call func(ctx context.Context, member ring.NodeID, r Request) (running int, err error)
 
-// Ask repeats r until no call runs at any of the members, or ctx ends. It leaves out a member that fails to answer, as one does that
-// is down or runs release 9. It returns the members at which r stands.
-func Ask(ctx context.Context, call Call, members []ring.NodeID, r Request) (asked []ring.NodeID) {
-	asked, running := Send(ctx, call, members, r)
+// Ask repeats r until no call runs at any of the members, patience is over, or ctx ends. It leaves out a member that fails to answer,
+// as one does that is down or runs release 9. It returns the members at which r stands.
+func Ask(ctx context.Context, call Call, members []ring.NodeID, r Request, patience time.Duration) (asked []ring.NodeID) {
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	asked, running := Send(ctx, call, members, r) // also without patience, or a member might hold calls that nobody releases
 	answering := asked
-	for pauses := pollPauses; running > 0 && pauses.Sleep(ctx); {
-		answering, running = Send(ctx, call, answering, r)
+	for pauses := pollPauses; running > 0 && pauses.Sleep(waiting); {
+		answering, running = Send(waiting, call, answering, r)
 	}
 	return asked
 }

@@ -264,7 +264,11 @@ func (c *Cluster) Stop(n *node.Node) {
 // manager would do.
 func (c *Cluster) TryStop(n *node.Node) error {
 	c.t.Helper()
-	return c.stop("stop", n, func(n *node.Node) error { return errors.Join(n.Resign(context.Background()), n.Close()) })
+	return c.stop("stop", n, func(n *node.Node) error {
+		err := n.Resign(context.Background())
+		n.LetOthersResign(context.Background())
+		return errors.Join(err, n.Close())
+	})
 }
 
 // TryShutdown is TryStop as a stop signal does it: the node drains first, and lets its tasks finish.

@@ -72,16 +72,22 @@ func (d *duty) review() (atRest bool) {
 	return true
 }
 
-// pause has the current tenure resign, because its service is paused. A pause is an operator's brake, so the grace is short. It
-// reports whether there is nothing to wait for. d may be nil.
+// pause has the current tenure resign, because its service is paused. A pause is an operator's brake, so the grace is short, unless
+// the call has been resigning for another reason. It reports whether there is nothing to wait for. d may be nil.
 func (d *duty) pause() (atRest bool) {
 	t := d.tenure()
 	if t == nil || t.ctx.Err() != nil {
 		return true
 	}
-	t.resign()
+	if !t.asked.Load() {
+		t.pausedAt = time.Now()
+		t.resign()
+	}
+	if t.pausedAt.IsZero() {
+		return true
+	}
 	grace := min(resignation.ShortGrace, t.Tries.Grace())
-	if time.Since(*t.askedAt.Load()) < grace {
+	if time.Since(t.pausedAt) < grace {
 		return false
 	}
 	t.endGrace(grace, "a pause")

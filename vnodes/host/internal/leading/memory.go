@@ -39,7 +39,7 @@ func (d *duty) endCall(t *tenure, err error) (interrupted bool) {
 	switch {
 	case t.ctx.Err() != nil:
 		return true
-	case err == nil && t.asked():
+	case err == nil && t.asked.Load():
 		d.memory = memory{}
 	default:
 		d.memory.missed = slot.Loss{Cause: slot.FunctionFailed, Err: err}

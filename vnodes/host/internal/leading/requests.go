@@ -24,6 +24,9 @@ func (l *Part) AfterResigning(ctx context.Context, scope resignation.Scope, pati
 	if len(l.services) == 0 {
 		return act()
 	}
+	if deadline, limited := ctx.Deadline(); limited {
+		patience = min(patience, time.Until(deadline)/2) // the rest is for act
+	}
 	r := resignation.Request{Scope: scope, From: l.env.Node, ID: l.requests.nextID()}
 	asked := l.ask(ctx, r, patience)
 	defer func() {
@@ -39,9 +42,9 @@ func (l *Part) AfterResigning(ctx context.Context, scope resignation.Scope, pati
 const stopID = 0
 
 // AskBeforeStop has the calls return whose majority needs this node.
-func (l *Part) AskBeforeStop(ctx context.Context, patience time.Duration) {
+func (l *Part) AskBeforeStop(ctx context.Context) {
 	if len(l.services) > 0 {
-		l.ask(ctx, resignation.Request{Scope: resignation.Scope{Stops: true}, From: l.env.Node, ID: stopID}, patience)
+		l.ask(ctx, resignation.Request{Scope: resignation.Scope{Stops: true}, From: l.env.Node, ID: stopID}, l.env.Tries.Grace())
 	}
 }
 
@@ -51,12 +54,7 @@ func (l *Part) withdrawStop() {
 }
 
 func (l *Part) ask(ctx context.Context, r resignation.Request, patience time.Duration) (asked []ring.NodeID) {
-	if deadline, limited := ctx.Deadline(); limited {
-		patience = min(patience, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	return resignation.Ask(ctx, l.call, l.members(), r)
+	return resignation.Ask(ctx, l.call, l.members(), r, patience)
 }
 
 // members returns this node, and the others that are up.

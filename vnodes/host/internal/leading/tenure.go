@@ -50,7 +50,9 @@ type tenure struct {
 	signal    func()             // closes resigning
 	returned  chan struct{}      // closed when the call has returned, or will not begin
 
-	askedAt         atomic.Pointer[time.Time]           // of the first resign; nil before
+	pausedAt time.Time // when a pause has asked it to resign, if one was the first to ask; only the part's goroutine uses it
+
+	asked           atomic.Bool                         // resign was called before ctx ended
 	interruption    atomic.Pointer[bridge.Interruption] // nil unless interrupt has ended ctx
 	bound, released atomic.Bool
 
@@ -69,12 +71,10 @@ func newTenure(d *duty) *tenure {
 // resign asks the call to save what it holds, and to return.
 func (t *tenure) resign() {
 	if t.ctx.Err() == nil {
-		t.askedAt.CompareAndSwap(nil, new(time.Now()))
+		t.asked.Store(true)
 	}
 	t.signal()
 }
-
-func (t *tenure) asked() bool { return t.askedAt.Load() != nil }
 
 // interrupt ends the context. The duty's mutex is held.
 func (t *tenure) interrupt(loss slot.Loss) {
@@ -147,28 +147,35 @@ func (t *tenure) serve() (pause time.Duration) {
 	case t.interrupted:
 		t.noteInterruption()
 		return leastTenure - time.Since(began)
-	case !t.asked():
+	case !t.asked.Load():
 		return t.noteEarlyReturn(time.Since(began))
-	case t.err != nil:
+	case isFailure(t.err):
 		t.noteFailedSave(t.err)
+	case t.err != nil: // as from a context of its own, which it has cancelled at Resigning
+		t.warnOfSave(t.err)
 	}
 	return 0
+}
+
+// isFailure reports whether a call's error says more than that a context has ended.
+func isFailure(err error) bool {
+	_, ofLeadership := errors.AsType[*bridge.Interruption](err)
+	return err != nil && (ofLeadership || !errors.Is(err, context.Canceled))
 }
 
 // noteInterruption warns of a call that was interrupted, if it has shown that it had something to save: it was resigning, or it
 // has failed afterwards. A call that only polls does neither when its leader fails over.
 func (t *tenure) noteInterruption() {
 	why := t.interruption.Load()
-	_, ofCall := errors.AsType[*bridge.Interruption](t.err)
-	failed := t.err != nil && (ofCall || !errors.Is(t.err, context.Canceled))
+	failed := isFailure(t.err)
 	switch {
-	case failed && t.asked():
+	case failed && t.asked.Load():
 		t.noteFailedSave(t.err)
 	case why == nil, why.Cause == string(slot.NodeClosed), why.Cause == string(slot.ResignedLate):
 		// Nobody will read the status of a closed node, and endGrace has warned.
 	case failed:
 		t.warnOfSave(t.err)
-	case t.asked():
+	case t.asked.Load():
 		t.warnOfSave(why)
 	}
 }
