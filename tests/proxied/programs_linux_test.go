@@ -144,8 +144,8 @@ func useUpMemory() error {
 // foreignWorker returns the command of the Python worker, which runs in the test's folder.
 //
 // RINGCORE_TEST_WORKER replaces it with the words of another command, to test a worker in another language. That gets the endpoint
-// as its last argument, a token in RINGCORE_TOKEN, and the file with the authority in SSL_CERT_FILE. It serves the task "python"
-// of the service "jobs", whose arguments are a job. Its function
+// as its last argument, a token in RINGCORE_TOKEN, and for HTTPS the file with the authority in SSL_CERT_FILE. It serves the task
+// "python" of the service "jobs", whose arguments are a job. Its function
 //  1. appends a line with Name to the file "starts";
 //  2. waits until Seconds have passed and the file Until exists. If it is told to stop meanwhile, it appends Name to "stops", and fails;
 //  3. fails with "no luck" if Fail is set, returns Size times "x" if that is set, and else returns Name.
