@@ -228,11 +228,16 @@ func (s *site) awaitHealthy() {
 // deploy restarts the nodes one by one.
 func (s *site) deploy() {
 	s.t.Helper()
-	for i, node := range s.nodes {
-		s.must(node.Stop(syscall.SIGTERM))
-		s.startNode(i)
-		s.awaitHealthy()
+	for i := range s.nodes {
+		s.restart(i)
 	}
+}
+
+func (s *site) restart(node int) {
+	s.t.Helper()
+	s.must(s.nodes[node].Stop(syscall.SIGTERM))
+	s.startNode(node)
+	s.awaitHealthy()
 }
 
 func (s *site) proxy() string { return "https://" + s.host + ":7443" }

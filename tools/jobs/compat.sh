@@ -67,7 +67,7 @@ job-workers() { ## real workers of the newest release serve today's nodes, and t
 	[ -d "$work/$release/tests/proxied" ] || { echo "$release has no workers" && return 0; }
 	"$GO" test -C "$work/$release" -vet=off -trimpath -c -o "$RINGCORE_TEST_PROGRAMS/released-proxied" ./tests/proxied
 	ln -s "$work/$release/examples/workers" "$RINGCORE_TEST_PROGRAMS/released-example"
-	tests 'TestWorkers(Of|Serve)TheLastRelease' ./tests/proxied
+	tests 'TestWorkers(Of|Serve)TheLastRelease.*' ./tests/proxied
 }
 
 job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load; the same with crashes and moved directories
