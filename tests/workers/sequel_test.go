@@ -96,6 +96,19 @@ func TestRepeatedReportGetsTheSameSequel(t *testing.T) {
 	})
 }
 
+func TestLateRepeatDoesNotGiveASequelBack(t *testing.T) {
+	chains(t, job{AtMostOnce: true}, func(s *shop) {
+		s.startChain("k", "", "")
+		first := s.next(1)
+		second := s.finish(first) // the worker runs it, and is cut off
+		time.Sleep(work.Lease + time.Second)
+		if again := s.finish(first); again == nil || again.Handle != second.Handle || again.LeaseMS != 0 {
+			s.t.Errorf("the repeat has the sequel %+v", again)
+		}
+		s.post("jobs/poll", `{"worker":"v","tasks":["job"]}`, 204)
+	})
+}
+
 func TestSequelObeysWhatAPollObeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		task   job
@@ -263,5 +276,54 @@ func TestPlannedWorkCostsNoSequel(t *testing.T) {
 				s.wantCalls(steps * int(runs.Load()))
 			})
 		})
+	}
+}
+
+// A node fails at each moment between a report and its answer. Only the loss of the leader may cost the sequel.
+func TestNodeFailsDuringAReportWithASequel(t *testing.T) {
+	const moments, steps = 4, 6
+	for name, fail := range map[string]func(s *shop, n *node.Node){
+		"it dies": (*shop).Kill,
+		"it is frozen": func(s *shop, n *node.Node) {
+			s.Pause(n)
+			time.Sleep(work.LossTime + 10*time.Second)
+			s.Resume(n)
+		},
+	} {
+		for i := range 3 * moments {
+			victim, moment := i/moments, time.Duration(i%moments)
+			t.Run(fmt.Sprintf("%s/node %d/moment %d", name, victim, moment), func(t *testing.T) {
+				chains(t, job{AtMostOnce: true}, func(s *shop) {
+					leaderFails := s.SettledLeaderOf(service, "", "k") == s.Node(victim)
+					took := make(chan time.Duration, 1) // a report that was answered
+					proxy := func(r *http.Request, next http.RoundTripper) (*http.Response, error) {
+						began := time.Now()
+						offers := strings.Contains(peek(r), `"next"`)
+						response, err := next.RoundTrip(r)
+						if offers && len(took) == 0 {
+							took <- time.Since(began)
+						}
+						return response, err
+					}
+					simworker.StartBehind(s.Cluster, proxy, worker.Config{}, s.task.By(s.takes(time.Millisecond)))
+					s.startChain("k", make([]string, steps)...)
+					time.Sleep(time.Millisecond + <-took*moment/(moments-1))
+					fail(s, s.Node(victim))
+					ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Minute)
+					defer cancel()
+					_, err := chain.Result(ctx, s.caller, "k")
+					runs, _, _ := s.read()
+					ids := make(map[string]bool)
+					for _, run := range runs {
+						ids[run.ID] = true
+					}
+					s.wantCalls(len(ids))
+					if !errors.Is(err, typed.ErrMayHaveRun) || !leaderFails {
+						s.Must(err)
+						s.wantCalls(steps)
+					}
+				})
+			})
+		}
 	}
 }

@@ -15,7 +15,8 @@ import (
 //
 // The sequel is kept under the token of the try before it, until its own first report proves that it has arrived. A last
 // report without the offer says that the worker will use no answer to an earlier one. It withdraws the offer, or ends the sequel,
-// whose task then starts again at no cost.
+// whose task then starts again at no cost. Nothing else proves that the sequel has not run: a repeat with the offer may have been
+// held up on its way, however late it comes.
 
 const (
 	// maxSequel is the largest Offer.Size of a sequel, so that those of work.MaxReports fit into a frame.
@@ -115,13 +116,12 @@ func (x *Exchange) ruleOnLast(r *report, s *StandIn) (answer ruled) {
 	if !found || next.state == ended && next.ending.How != Left { // after Left, the next leader adopts it
 		return answer
 	}
-	lease := time.Until(next.lentUntil)
-	if !r.Next || lease < time.Millisecond {
+	if !r.Next {
 		next.end(Ending{How: Undelivered})
 		delete(x.sequels, r.Handle.Token)
 		return answer
 	}
-	next.handed.Try.LeaseMS = lease.Milliseconds()
+	next.handed.Try.LeaseMS = max(time.Until(next.lentUntil), 0).Milliseconds()
 	answer.Next = &next.handed
 	return answer
 }
