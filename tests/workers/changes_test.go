@@ -3,7 +3,9 @@ package workers
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net/http"
 	"runtime/pprof"
 	"strings"
 	"sync"
@@ -230,4 +232,17 @@ func TestStatusShowsAnArgumentThatAWorkerLacks(t *testing.T) {
 		s.Must(testcluster.Mentions(s.status(), "argument_ignored", "Currency", "charge", "old"))
 		s.wantCalls(2)
 	}, testcluster.Services(shops))
+}
+
+func TestCommandGoesRoundANodeThatLacksTheService(t *testing.T) {
+	story(t, 3, job{}, func(s *shop) {
+		handle := s.fetch("k")
+		lacking := s.Restart(s.Node(0), testcluster.Services(typed.Service("other", job{Service: "other", Name: "job"}.Remote())))
+		command := fmt.Sprintf(`{"handle":%q,"number":1,"command":"note","args":"a"}`, handle)
+		response, text := s.Request(lacking, "POST", work.Mount+"jobs/command", command, "Content-Type", "application/json")
+		if response.StatusCode != http.StatusServiceUnavailable || strings.Contains(text, work.InvalidBody) {
+			s.t.Errorf("the answer is %d %s", response.StatusCode, text)
+		}
+		s.post("jobs/command", command, 200, `{"reply":1}`)
+	})
 }

@@ -96,7 +96,10 @@ func (r *runner) startAdopted(s *taskStep) {
 // locate returns the service and the task that a claim names, with only the fields of the record's key.
 func (d *Part) locate(claim exchange.Claim) (*service.Service, calls.Call, error) {
 	svc := d.env.Services[wire.ServiceID(claim.Service)]
-	if svc == nil || !hidden.Tasks.Has(claim.Record) {
+	if svc == nil { // as during the service's rollout. The request is not at fault
+		return nil, calls.Call{}, wire.Errorf(wire.Unavailable, "this node does not run the service: send the request again, to another")
+	}
+	if !hidden.Tasks.Has(claim.Record) {
 		return nil, calls.Call{}, exchange.ErrNoHandle
 	}
 	task, err := calls.ParseKey(claim.Record)
