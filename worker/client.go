@@ -158,10 +158,21 @@ func (c *client) exchange(ctx context.Context, endpoint, path string, body []byt
 		text = bytes.ReplaceAll(text, []byte(token), []byte("…"))
 	}
 	refusal := refusalOf(endpoint, response, text, body, c.tokens.describe(token))
-	if refusal.blame == onToken {
-		c.tokens.noteRefused(token)
+	if refusal.blame != onToken {
+		return refusal
 	}
+	if token != "" && wasRedirectedWithoutToken(response) {
+		return &refusalError{onRoute, fmt.Sprintf("%s has redirected to %s, and a worker takes no token to another host: "+
+			"put the final address into Endpoints", endpoint, shown(response.Request.URL))}
+	}
+	c.tokens.noteRefused(token)
 	return refusal
+}
+
+// wasRedirectedWithoutToken reports whether net/http has left the token out, as it does after a redirect to another host.
+func wasRedirectedWithoutToken(response *http.Response) bool {
+	last := response.Request
+	return last != nil && last.Response != nil && last.Header.Get("Authorization") == ""
 }
 
 func readBody(response *http.Response) ([]byte, error) {

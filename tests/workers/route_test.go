@@ -190,6 +190,22 @@ func TestTokenFollowsNoRedirectToPlainHTTP(t *testing.T) {
 	})
 }
 
+func TestRedirectThatDropsTheTokenIsNoRefusalOfIt(t *testing.T) {
+	story(t, 1, job{}, func(s *shop) {
+		proxy := func(r *http.Request, next http.RoundTripper) (*http.Response, error) {
+			if r.URL.Host == "balancer.invalid" {
+				return redirects(307, "https://node.invalid")(r, next)
+			}
+			return respond(r, 401, `{"type":"urn:ringcore:problem:unauthenticated","code":"unauthenticated"}`), nil
+		}
+		var log logbook
+		cfg := worker.Config{Endpoints: []string{"https://balancer.invalid"}, Token: "secret", Logger: log.logger()}
+		simworker.StartBehind(s.Cluster, proxy, cfg, s.task.By(behaves))
+		time.Sleep(3 * time.Minute) // the story fails if Run returns
+		s.Must(testcluster.Mentions(log.String(), "https://node.invalid", "no token to another host"))
+	})
+}
+
 func TestTokenOverPlainHTTPGetsAWarning(t *testing.T) {
 	story(t, 1, job{}, func(s *shop) {
 		var log logbook
