@@ -140,7 +140,7 @@ func (n *Node) refuseToLose(held int64, intent *joinIntent) error {
 		}
 		discard = `repeat the request with "discard":true, or run: ringcore cluster join ` + seed + flags + n.endpoint()
 	}
-	return wire.Errorf(wire.Refused, "this node holds %d records, which the join would delete, and no other node has them. "+
+	return wire.Errorf(wire.Refused, "this node holds %d records, which would be lost, since no other node has them. "+
 		"To join and lose them, %s; to keep them, first make a backup, and restore it with --merge after the join. "+
 		"A WhileLeading or a schedule writes soon after a node starts, so start further nodes with --join %s",
 		held, discard, seed)

@@ -595,7 +595,7 @@ func TestJoinDropsNoMemoryUnasked(t *testing.T) {
 		lone := c.Join(testcluster.Alone)
 		time.Sleep(time.Second)
 		do(t, lone, sample, "0")
-		c.WantError(lone.Join(t.Context(), c.Node(0).Info().Addr, false), "which the join would delete")
+		c.WantError(lone.Join(t.Context(), c.Node(0).Info().Addr, false), "which would be lost")
 		wantCounted(t, lone, [series]int{1})
 	})
 }

@@ -185,7 +185,10 @@ func (s *site) wantAll(sent *tally) {
 		doubled += max(got-sent.acked[i]-sent.failed[i], 0)
 	}
 	s.t.Logf("%d samples were acknowledged, %d of them from memory; %d calls have failed", acked, sent.buffered.Load(), failed)
-	if lost > 0 || doubled > 0 || sent.buffered.Load() < int64(acked)/4 {
+	if sent.buffered.Load() < int64(acked)/4 {
+		s.t.Error("too few samples were in memory for that to show anything")
+	}
+	if lost > 0 || doubled > 0 {
 		s.t.Errorf("%d samples are lost, and %d count twice", lost, doubled)
 	}
 	for _, log := range s.logs {
@@ -248,7 +251,7 @@ func TestSoakUpgradeAndRollbackSave(t *testing.T) {
 }
 
 func TestSoakRateLimiterOnABusyMachine(t *testing.T) {
-	const users = 1000
+	const users, timeouts = 1000, 1000
 	s := newSite(t, "inmemory")
 	allowed := func() (count int) {
 		for user := range users {
@@ -262,7 +265,7 @@ func TestSoakRateLimiterOnABusyMachine(t *testing.T) {
 	}
 	allowed()
 
-	busy, cancel := context.WithTimeout(t.Context(), testenv.Length(t, 30*time.Second))
+	busy, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	var calls, late atomic.Int64
 	var load sync.WaitGroup
@@ -271,7 +274,8 @@ func TestSoakRateLimiterOnABusyMachine(t *testing.T) {
 	}
 	for caller := range 64 {
 		load.Go(func() {
-			for busy.Err() == nil {
+			defer cancel()
+			for busy.Err() == nil && late.Load() < timeouts {
 				ctx, cancel := context.WithTimeout(busy, 20*time.Millisecond)
 				if _, err := realTake.Do(ctx, s.on, fmt.Sprint("hasty", caller), none{}); err != nil {
 					late.Add(1)
@@ -283,7 +287,10 @@ func TestSoakRateLimiterOnABusyMachine(t *testing.T) {
 	}
 	load.Wait()
 	t.Logf("%d of %d calls have missed their deadline", late.Load(), calls.Load())
-	if forgotten := allowed(); forgotten > 0 || late.Load() < 1000 {
+	if late.Load() < timeouts {
+		t.Error("the machine was not busy enough")
+	}
+	if forgotten := allowed(); forgotten > 0 {
 		t.Errorf("%d of %d exhausted limits were forgotten", forgotten, users)
 	}
 }
