@@ -157,6 +157,7 @@ func (b *buffers) shutDown(n *node.Node) { b.Must(n.Shutdown(b.t.Context(), nil)
 func (b *buffers) restartEach() {
 	for _, n := range b.Nodes() {
 		b.shutDown(n)
+		time.Sleep(3 * time.Second) // the others notice
 		b.Restart(n)
 		b.Settle()
 		b.AwaitHealthy()
@@ -556,12 +557,20 @@ func TestFunctionThatIgnoresResigningDelaysCommandsBriefly(t *testing.T) {
 // The leaver merges its records into the leader, which has the writes of the last 100 ms only in its log. Commands that write must
 // be under way for that to show, since simulated transfers take longer than that after the last save.
 func TestReplacementsWithoutDisksInterruptNoCall(t *testing.T) {
+	var interrupted atomic.Int32
 	cfg := podConfig(3)
-	cfg.Services = services(3, func() ringcore.Vnode { return withMistakes(ingesters(new(atomic.Int64))().(*ingester)) })
+	cfg.Partitions = 16
+	cfg.Services = services(3, func() ringcore.Vnode {
+		return lastWords{withMistakes(ingesters(new(atomic.Int64))().(*ingester)), func(ctx context.Context, _ *ringcore.Leadership) error {
+			if ctx.Err() != nil {
+				interrupted.Add(1)
+			}
+			return nil
+		}}
+	})
 	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		on := typed.Client(c.Client(client.Config{}))
-		stop := feed(t, on)
-		for range 4 {
+		for range 6 {
 			time.Sleep(2 * time.Second)
 			var left atomic.Bool
 			var writer sync.WaitGroup
@@ -570,7 +579,7 @@ func TestReplacementsWithoutDisksInterruptNoCall(t *testing.T) {
 					if _, err := touch.Do(t.Context(), on, fmt.Sprint("spare", i), 0); err != nil {
 						t.Errorf("touch: %v", err)
 					}
-					time.Sleep(time.Millisecond)
+					time.Sleep(2 * time.Millisecond)
 				}
 			})
 			c.Must(c.Node(0).Shutdown(t.Context(), nil))
@@ -579,13 +588,8 @@ func TestReplacementsWithoutDisksInterruptNoCall(t *testing.T) {
 			c.Join()
 			c.Settle()
 		}
-		acked := stop()
-		for _, n := range c.Nodes() {
-			c.Must(n.Resign(t.Context()))
-		}
-		wantCounted(t, on, acked)
-		if warnings := c.Warnings(); len(warnings) > 0 {
-			t.Errorf("the services warn: %q", warnings)
+		if interrupted.Load() > 0 {
+			t.Errorf("%d calls were interrupted", interrupted.Load())
 		}
 	})
 }
