@@ -58,6 +58,13 @@ type member struct {
 func newSite(t *testing.T, program string, flags ...string) *site {
 	testenv.Soak(t, memoryJob)
 	s := &site{t: t, flags: append(flags, "--partitions", "64")}
+	t.Cleanup(func() {
+		for _, m := range s.members {
+			if t.Failed() {
+				t.Logf("the log of %s ends:\n%s", m.name, m.log.Tail(8<<10))
+			}
+		}
+	})
 	for range 3 {
 		s.add(program)
 	}
