@@ -139,7 +139,7 @@ func (l *Leadership) explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	if why := l.tenure().Interruption(); why != nil {
+	if why := l.tenure().Interruption.Load(); why != nil {
 		return fmt.Errorf("%w; %w", err, why)
 	}
 	return err

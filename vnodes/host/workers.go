@@ -61,9 +61,15 @@ func (m *Manager) WarnOfIgnored(service, worker, task, argument string) {
 // AdoptTry starts a stand-in for the try of a worker, if this node leads its partition. It does not block.
 func (m *Manager) AdoptTry(claim exchange.Claim) { m.deferred.AdoptTry(claim) }
 
-// CheckClaim asks the leader whether the try of a worker still counts.
-func (m *Manager) CheckClaim(ctx context.Context, claim exchange.Claim) (exchange.Standing, error) {
-	return m.deferred.CheckClaim(ctx, claim)
+// StandingOf asks the leader whether the try of a worker still counts.
+func (m *Manager) StandingOf(ctx context.Context, claim exchange.Claim) (exchange.Standing, error) {
+	return m.deferred.StandingOf(ctx, claim)
+}
+
+// CheckClaim is StandingOf, and reports only whether the claim stands.
+func (m *Manager) CheckClaim(ctx context.Context, claim exchange.Claim) (stands bool, err error) {
+	standing, err := m.StandingOf(ctx, claim)
+	return standing == exchange.Claimed, err
 }
 
 // StoreLateSuccess has the leader take the result of a worker's try that was given up, unless it is too late for that.

@@ -34,8 +34,8 @@ type Host interface {
 	WarnOfIgnored(service, worker, task, argument string)
 	// AdoptTry has the partition's leader start a stand-in for a claim, if that is this node. It does not block.
 	AdoptTry(Claim)
-	// CheckClaim asks the partition's leader whether a claim still stands.
-	CheckClaim(context.Context, Claim) (Standing, error)
+	// StandingOf asks the partition's leader whether a claim still stands.
+	StandingOf(context.Context, Claim) (Standing, error)
 	// StoreLateSuccess has the leader take the result of a try that is GivenUp. It succeeds too if it has become too late.
 	StoreLateSuccess(context.Context, Claim, taskcall.Value) error
 	// RunForWorker has the leader run a numbered command, if the claim still stands.

@@ -83,7 +83,7 @@ func (x *Exchange) ruleWithoutStandIn(ctx context.Context, r *report) (work.Ruli
 	checking, cancel := context.WithTimeout(ctx, x.cfg.Stretch(checkTime))
 	defer cancel()
 	claim := r.Handle.Claim
-	standing, err := x.cfg.Host().CheckClaim(checking, claim)
+	standing, err := x.cfg.Host().StandingOf(checking, claim)
 	if err == nil && standing == GivenUp && r.Final && r.Failure == nil {
 		err = x.cfg.Host().StoreLateSuccess(checking, claim, r.Result)
 	}

@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/covering"
@@ -29,7 +30,7 @@ type Tenure struct {
 	Token     uint64
 	Resigning <-chan struct{}
 
-	Interruption func() *Interruption // why Ctx has ended; nil while it has not
+	Interruption *atomic.Pointer[Interruption] // why Ctx has ended; it holds nil until then
 }
 
 // Interruption is a part of the error of each call through a Leadership that fails after its context has ended. A last command

@@ -129,8 +129,8 @@ func (d *Part) AdoptTry(claim exchange.Claim) {
 	})
 }
 
-// CheckClaim implements exchange.Host.
-func (d *Part) CheckClaim(ctx context.Context, claim exchange.Claim) (exchange.Standing, error) {
+// StandingOf implements exchange.Host.
+func (d *Part) StandingOf(ctx context.Context, claim exchange.Claim) (exchange.Standing, error) {
 	receipt, err := d.relayForWorker(ctx, claim, tasks.Relay{})
 	switch {
 	case receipt.Lost:

@@ -231,7 +231,7 @@ func (t *tenure) call(worker vnodes.LeadingWorker, token uint64) {
 	p := t.v.ID.Partition
 	lead := bridge.NewLeadership(bridge.Tenure{
 		Ctx: t.ctx, Caller: t.duty.part.callerOf(t.v), Ring: t.Rings.Ring(),
-		Partition: p, Key: t.duty.part.keys()[p], Token: token, Resigning: t.resigning, Interruption: t.interruption.Load,
+		Partition: p, Key: t.duty.part.keys()[p], Token: token, Resigning: t.resigning, Interruption: &t.interruption,
 	})
 	t.err = errExited
 	_, t.err = t.Guard(t.v.Service, p, func() ([]byte, error) {
