@@ -74,6 +74,7 @@ func newExam(t *testing.T) *exam {
 	}
 	e := &exam{story: &story{site: &site{t: t, dir: t.TempDir(), token: "secret"}, on: node, starts: make(map[string]int)}}
 	t.Cleanup(func() { e.must(node.Close()) })
+	e.must(node.Ready(t.Context()))
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: node.Info().HTTPAddr})
 	forward.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	e.node = forward
