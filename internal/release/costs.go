@@ -21,6 +21,8 @@ var costs = map[string]string{
 	"task-workers=1":       "workers are refused, so remote tasks wait, and a task with a Queue cannot be started",
 	"worker-timeout=1":     "a silent worker's try is given up after 30 s despite a WorkerTimeout, and its late success is dropped",
 	"workflow-timeout=1":   "a workflow with a Timeout cannot start runs",
+
+	"workflow-executions=1": "Begin and Only fail, a replaced run leaves nothing, and a cancel interrupts one wait despite StopOnCancel",
 }
 
 // cost says what a hold that excludes f costs.
