@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// This file decides which run an event is for. docs/reference/workflows.md has the rule as a table.
+// This file decides which run an event is for. docs/reference/workflow-events.md has the rule as a table.
 //
 // An event names a key, and a key has one run after another. A caller's command takes effect at once, so it means the run
 // that it finds. A message or a timer may arrive late, early or twice, when the key has another run than its sender meant.
