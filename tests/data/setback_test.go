@@ -238,6 +238,39 @@ func TestRightClocksGetNoLeadFromRestarts(t *testing.T) {
 	})
 }
 
+// A lead that one side of a split takes would put its failed tries above the writes that the other side acknowledges.
+func TestSplitSoonAfterARestartOfAllGetsNoLead(t *testing.T) {
+	t.Parallel()
+	for name, event := range map[string]func(t *testing.T, c *cluster, far []*node.Node){
+		"a member joins": func(t *testing.T, c *cluster, far []*node.Node) {
+			newcomer := c.OpenApart()
+			c.Isolate(far...)
+			c.Cut(newcomer, c.Named("n3"))
+			testcluster.Eventually(t, "the join is staged", func() error {
+				return newcomer.StageJoin(t.Context(), c.Named("n1").Info().Addr, false)
+			})
+		},
+		"a member restarts": func(_ *testing.T, c *cluster, far []*node.Node) {
+			c.Isolate(far...)
+			n3 := c.Named("n3")
+			c.Crash(n3)
+			boot(c, n3)
+		},
+	} {
+		subStory(t, name, 5, node.Config{Buckets: "quorum"}, func(t *testing.T, c *cluster) {
+			all := c.Nodes()
+			losePower(c, all, 0)
+			boot(c, all...)
+			time.Sleep(3 * time.Second)
+			event(t, c, []*node.Node{c.Named("n4"), c.Named("n5")})
+			time.Sleep(3 * time.Second)
+			n3 := c.Named("n3")
+			c.Must(n3.KV().Put(t.Context(), testcluster.Bucket, keyOwnedBy(n3, testcluster.Bucket), nil, kv.Options{W: 1}))
+			wantNoLead(t, c, "in the split")
+		})
+	}
+}
+
 // Nobody can tell these clocks from some that were set back a little. The lead fails no call, and ends.
 func TestLeadAfterALossOfPowerEnds(t *testing.T) {
 	simulate(t, 3, node.Config{Buckets: "quorum"}, func(t *testing.T, c *cluster) {

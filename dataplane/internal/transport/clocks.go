@@ -23,18 +23,19 @@ const (
 	clockWait   = time.Second            // how long a node that starts waits for the others' time
 	clockLatest = 1 << 58                // largest valid time, in microseconds
 
-	clockReportSize = 16 // size of the clock report in a ping reply, without the stamps' time
-	clockReportLead = 32 // size of a clock report that includes the stamps' time
-	clockReportFull = 40 // size of one that includes the horizon too
+	clockReportSize    = 16 // size of the clock report in a ping reply, without the stamps' time
+	clockReportLead    = 32 // size of a clock report that includes the stamps' time
+	clockReportHorizon = 40 // size of one that includes the horizon too
+	clockReportFull    = 49 // size of one that also includes the settled floor
 )
 
 // Clocks keeps the cluster time. It follows the median of the members' wall clocks, so one wrong clock
 // affects no node, not even its own. Every ping reply carries:
 //
-//	wall u64 | agreed u64, 0 while unsure | meet u64 | held u64 | horizon u64
+//	wall u64 | agreed u64, 0 while unsure | meet u64 | held u64 | horizon u64 | settled u64 | heard all u8
 //
-// All are microseconds since 1970. Meet and held are those of package clustertime, and clocks_horizon.go explains
-// the horizon. Older versions lack the last field, or the last three.
+// Times are microseconds since 1970. Meet and held are those of package clustertime, and clocks_horizon.go explains
+// the rest. The reports of older versions end after agreed, held or horizon.
 //
 // Cluster time runs on the monotonic clock and is adjusted twenty times a second:
 //
@@ -74,7 +75,9 @@ type clockSample struct {
 	agreed   int64         // the peer's cluster time minus ours, moved towards 0 by the error bound
 	agreedAt time.Duration // when agreed was measured; 0 if the peer is not sure
 
-	meet, held, horizon int64 // as reported
+	// As reported.
+	meet, held, horizon, settled int64
+	heardAll                     bool
 }
 
 // fresh reports whether the peer's cluster time is known.
@@ -124,7 +127,7 @@ func (c *Clocks) own(passed time.Duration) int64 { return c.wall().UnixMicro() -
 // report encodes the clock report for a ping reply.
 func (c *Clocks) report() []byte {
 	c.mu.Lock()
-	sure, horizon := c.sure, c.horizons.highest
+	sure, h := c.sure, c.horizons
 	c.mu.Unlock()
 	r := c.line.Read()
 	var agreed int64
@@ -132,10 +135,13 @@ func (c *Clocks) report() []byte {
 		agreed = max(c.line.Unskipped().UnixMicro(), 1)
 	}
 	b := make([]byte, 0, clockReportFull)
-	for _, t := range []int64{c.wall().UnixMicro(), agreed, r.Meet, reportMicros(c.line.Held()), horizon} {
+	for _, t := range []int64{c.wall().UnixMicro(), agreed, r.Meet, reportMicros(c.line.Held()), h.highest, h.settled} {
 		b = binary.BigEndian.AppendUint64(b, uint64(max(t, 0)))
 	}
-	return b
+	if h.heardAll {
+		return append(b, 1)
+	}
+	return append(b, 0)
 }
 
 // record stores node's clock report, from a ping sent at sent. Older versions send none.
@@ -162,12 +168,17 @@ func (c *Clocks) record(node ring.NodeID, told []byte, sent time.Time) {
 		seen.meet = int64(meet)
 		seen.held = int64(held)
 	}
-	if len(told) >= clockReportFull {
+	if len(told) >= clockReportHorizon {
 		horizon := binary.BigEndian.Uint64(told[32:])
 		if horizon > clockLatest {
 			return
 		}
 		seen.horizon = int64(horizon)
+		seen.settled = seen.horizon
+	}
+	if len(told) >= clockReportFull {
+		seen.settled = int64(min(binary.BigEndian.Uint64(told[40:]), uint64(seen.horizon)))
+		seen.heardAll = told[48] == 1
 	}
 
 	c.mu.Lock()

@@ -34,7 +34,9 @@ type horizons struct {
 	stored   int64 // what it has stored now
 	wanted   int64 // what it should store now
 	highest  int64 // among the members that started the cluster time; fixed once this node is sure
+	settled  int64 // highest, until all members have heard each other; then the floor that they had
 
+	heardAll bool          // this node has heard all members that it knows
 	compared []ring.NodeID // the peers whose reports the floor includes; kept only while this node is unsure
 	due      chan struct{} // wakes KeepHorizon
 }
@@ -45,6 +47,7 @@ func (c *Clocks) RecallHorizon(stored time.Time) {
 	c.horizons.recalled = t
 	c.horizons.stored = t
 	c.horizons.highest = t
+	c.horizons.settled = t
 }
 
 // KeepHorizon calls store with each new horizon, until ctx ends. store returns when that is durable.
@@ -89,17 +92,21 @@ func (c *Clocks) compareHorizons(passed time.Duration) {
 	h := &c.horizons
 	h.compared = h.compared[:0]
 	ofAll := h.recalled
-	var ofSure []int64
+	var sure []clockSample
 	for node, s := range c.heard {
 		h.compared = append(h.compared, node)
 		ofAll = max(ofAll, s.horizon)
 		if s.fresh(passed) {
-			ofSure = append(ofSure, s.horizon)
+			sure = append(sure, s)
 		}
 	}
-	h.highest = ofAll
-	if len(ofSure) > 0 {
-		h.highest = slices.Max(ofSure)
+	h.highest, h.settled = ofAll, ofAll
+	if len(sure) > 0 {
+		h.highest, h.settled = 0, 0
+	}
+	for _, s := range sure {
+		h.highest = max(h.highest, s.horizon)
+		h.settled = max(h.settled, s.settled)
 	}
 }
 
@@ -108,15 +115,26 @@ func (c *Clocks) compareHorizons(passed time.Duration) {
 // Once all members have said what they hold, nothing is hidden, and the floor sinks to the newest of those stamps. It
 // never rises above the horizon, since a later stamp may stem from one wrong clock. A node that has heard nobody also
 // goes only by what it holds: the others may be running, and a lead would put its writes above their later ones.
+//
+// The floor must stay low when a member joins or restarts, and cannot hear all others. If it rose again, one side of a
+// split would take a lead, and its failed tries would replace the writes that the other side has acknowledged. So it
+// settles for good, and members that start take it over. That waits until every member says that it has heard all, since
+// a node that has just started may not know all members yet.
 func (c *Clocks) keepFloor(peers int) {
 	h := &c.horizons
-	floor := clustertime.Floor{Present: h.highest, Absent: h.highest}
-	if len(c.heard) == peers || len(c.heard) == 0 {
+	h.heardAll = len(c.heard) == peers
+	floor := clustertime.Floor{Present: h.settled, Absent: h.highest}
+	allHeardAll := h.heardAll && peers > 0
+	if h.heardAll || len(c.heard) == 0 {
 		held := reportMicros(c.line.Held())
 		for _, s := range c.heard {
 			held = max(held, s.held)
+			allHeardAll = allHeardAll && s.heardAll
 		}
 		floor.Present = min(held, h.highest)
+	}
+	if allHeardAll {
+		h.settled = min(h.settled, floor.Present)
 	}
 	c.line.SetFloor(floor)
 
