@@ -103,9 +103,15 @@ job-neighbours() { ## other callers beside a hot key or slow queries; needs Linu
 	TMPDIR=$work on-loopback "$work/neighbours" -only "${ONLY:-}" -length "${LENGTH:-20s}" ${SOFT:+-soft}
 }
 
-job-limits() { ## tasks under a Limit, as an HTTP provider sees them; needs Linux; ONLY=rate,tenants COUNT=100000 tasks of a dead tenant
-	"$GO" build -o "$work/limits" ./tools/bench/limits
-	TMPDIR=$work on-loopback "$work/limits" -only "${ONLY:-}" ${COUNT:+-backlog "$COUNT"} ${SOFT:+-soft}
+job-limits() { ## tasks under a Limit, as an HTTP provider sees them, and short ones against a release; needs Linux; ONLY=rate,tenants,short,short-groups COUNT=100000 tasks of a dead tenant, ROUNDS=5 FROM=<another release>
+	local folder release=${FROM:-${releases[${#releases[@]} - 1]}}
+	checkout "$release"
+	for folder in tools/bench/limits tools/bench/internal internal/testkit/launch; do
+		copy-into "$release" $folder
+	done
+	"$GO" build -C "$work/$release" -trimpath -o "$work/older" ./tools/bench/limits
+	"$GO" build -trimpath -o "$work/limits" ./tools/bench/limits
+	TMPDIR=$work on-loopback "$work/limits" -against "$work/older" -rounds "${ROUNDS:-5}" -only "${ONLY:-}" ${COUNT:+-backlog "$COUNT"} ${SOFT:+-soft}
 }
 
 job-scale() { ## commits, frames and bytes of a put, a message and a run on 3, 12 and 48 simulated nodes

@@ -23,6 +23,8 @@ import (
 const (
 	nodes  = 5
 	length = 20 * time.Second
+
+	eachKey = 50 // tasks
 )
 
 var backlog = flag.Int("backlog", 100_000, "tasks of the dead tenant")
@@ -31,12 +33,13 @@ func main() {
 	local.Main(cli.Program{Config: ringcore.Config{Services: []ringcore.Service{service}}}, nodes, []local.Row{
 		{Name: "rate", Measure: measureRate},
 		{Name: "tenants", Measure: measureTenants},
+		{Name: "short", Measure: measureShort(1)},
+		{Name: "short-groups", Measure: measureShort(shortTasks)},
 	})
 }
 
 // startMany starts tasks on many keys.
 func startMany(c *local.Cluster, start typed.Command[order, none], url string, tasks int) error {
-	const eachKey = 50
 	for key := range tasks / eachKey {
 		if _, err := start.Do(context.Background(), typed.Client(c.Client), fmt.Sprint(key), order{url, eachKey}); err != nil {
 			return err
