@@ -24,6 +24,7 @@ type limits struct {
 	*trial
 	endpoints []*endpoint
 	judged    atomic.Bool // no task is started again
+	declared  time.Time   // since when the limits must hold; zero for always
 }
 
 const (
@@ -31,6 +32,8 @@ const (
 
 	atOnce    = 3
 	perSecond = 1
+
+	longestCall = 9 * time.Second // unless the provider is disturbed
 	// limitBound covers the permits of a node or a worker that has died, and a long call.
 	limitBound = 50 * time.Second
 )
@@ -83,30 +86,40 @@ func newLimits(tr *trial) workload {
 
 func (l *limits) services(release disturbance.Release, _ *testcluster.Process) []ringcore.Service {
 	methods := append(disturbance.Methods(limitsService), beginCalls.By(l.onBegin), callAgain.By(l.onBegin))
-	for i, function := range l.functions("") {
-		if e := l.endpoints[i]; e.remote != release.TasksMoved {
-			function = e.task.Remote()
+	for _, e := range l.endpoints {
+		task := e.task
+		if release.LacksLimits {
+			task.Limit = typed.Limit{}
 		}
-		methods = append(methods, function)
+		method := task.By(l.function(e, ""))
+		if e.remote != release.TasksMoved {
+			method = task.Remote()
+		}
+		methods = append(methods, method)
 	}
 	return []ringcore.Service{typed.Service(limitsService, methods...)}
 }
 
 func (l *limits) functions(worker string) (all []typed.Method) {
 	for _, e := range l.endpoints {
-		all = append(all, e.task.By(func(ctx context.Context, _ typed.Run, r request) (request, error) {
-			usual := testcluster.Between(l.rand, 3*time.Second, 9*time.Second)
-			if e.task.Limit.AtOnce == 0 {
-				usual = 100 * time.Millisecond
-			}
-			takes, err := l.program.Provider.Connect(worker, usual)
-			if err != nil {
-				return r, err
-			}
-			return r, e.serve(ctx, r.Queue, takes)
-		}))
+		all = append(all, e.task.By(l.function(e, worker)))
 	}
 	return all
+}
+
+// function returns that of an endpoint's task, for a worker or, without one, for a node.
+func (l *limits) function(e *endpoint, worker string) func(context.Context, typed.Run, request) (request, error) {
+	return func(ctx context.Context, _ typed.Run, r request) (request, error) {
+		usual := testcluster.Between(l.rand, 3*time.Second, longestCall)
+		if e.task.Limit.AtOnce == 0 {
+			usual = 100 * time.Millisecond
+		}
+		takes, err := l.program.Provider.Connect(worker, usual)
+		if err != nil {
+			return r, err
+		}
+		return r, e.serve(ctx, r.Queue, takes)
+	}
 }
 
 func (l *limits) onBegin(tx *ringcore.Tx, r request) (none, error) {
@@ -173,9 +186,14 @@ func (l *limits) start() {
 }
 
 func (l *limits) judge() []complaint {
+	since := l.healed
+	if l.hasRow("last limit goes and returns") {
+		l.forgetUnlimitedCalls()
+		since = l.declared
+	}
 	var cs complaints
 	for _, e := range l.endpoints {
-		if err := l.await(func() error { return e.checkUse(l.healed) }); err != nil {
+		if err := l.await(func() error { return e.checkUse(since) }); err != nil {
 			cs.add(isStuck, "%s: %v; %s", e.task.Name, err, l.whatWasSaid(limitsService))
 		}
 	}
@@ -189,6 +207,21 @@ func (l *limits) judge() []complaint {
 		all = append(all, own.list()...)
 	}
 	return all
+}
+
+// forgetUnlimitedCalls waits for the calls that a release without limits has begun, and then watches the limits anew.
+func (l *limits) forgetUnlimitedCalls() {
+	if l.hasRow("slow tasks on a worker") {
+		time.Sleep(disturbance.SlowCall)
+	}
+	time.Sleep(longestCall)
+	l.declared = time.Now()
+	for _, e := range l.endpoints {
+		e.mu.Lock()
+		e.peak = 0
+		e.mu.Unlock()
+	}
+	time.Sleep(2 * longestCall)
 }
 
 // checkUse returns an error unless the limit has been reached since a time, and each queue has had a call.
@@ -213,7 +246,8 @@ func (l *limits) judgeLimit(e *endpoint, cs *complaints) {
 	if limit.AtOnce > 0 && e.peak > limit.AtOnce {
 		cs.add(isExceeded, "%s has had %d calls at once at %s, under a limit of %d", e.task.Name, e.peak, clock(e.peakAt), limit.AtOnce)
 	}
-	most, starts := int(limit.PerSecond), e.starts[e.queues[0]]
+	most := int(limit.PerSecond)
+	starts := slices.DeleteFunc(slices.Clone(e.starts[e.queues[0]]), l.declared.After)
 	if !l.planned() {
 		most++ // guarantee 54b allows it while a node or a link is slow
 	}

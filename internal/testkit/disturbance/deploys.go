@@ -46,6 +46,10 @@ var deploys = []Row{
 		s.rollOut(s.do, move)
 		s.rollOut(s.atHeal, move)
 	}),
+	rollout("last limit goes and returns", Releases, func(s *scene) {
+		s.rollOut(s.do, func(r *Release) { r.LacksLimits = true })
+		s.rollOut(s.atHeal, func(r *Release) { r.LacksLimits = false })
+	}),
 	rollout("upgrade of Ringcore", 0, func(s *scene) {
 		s.rollOut(s.do, func(r *Release) { r.holds = holdsOfTheLastUpgrade() })
 		s.rollOut(s.do, func(r *Release) { r.holds = nil })

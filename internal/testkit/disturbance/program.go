@@ -42,6 +42,7 @@ type Program struct {
 // Release says how a release differs from the one that the cluster has begun with.
 type Release struct {
 	TasksMoved    bool // remote tasks run on the nodes, and the others on workers
+	LacksLimits   bool // no task has a Limit
 	LacksServices bool // it has only Bystander
 	HasNewcomer   bool // it has one more service
 	LeadFails     bool // the hook Lead fails, in the services that have one
