@@ -70,6 +70,7 @@ type site struct {
 	host  string // an address of loopback that only this test uses, so that its ports can be fixed
 	token string // of the role worker
 	nodes [nodeCount]*launch.Process
+	flags []string // that the nodes get when they start next
 	release
 }
 
@@ -180,6 +181,7 @@ func (s *site) startNode(i int) {
 	s.t.Helper()
 	name := fmt.Sprint("n", i+1)
 	cmd := s.child("ringcore", "start", "--name", name, "--data-dir", name, "--addr", s.addr(i), "--certs-dir", "certs", "--drain-timeout", "15s", "--disk-low", "0")
+	cmd.Args = append(cmd.Args, s.flags...)
 	if i > 0 {
 		cmd.Args = append(cmd.Args, "--join", s.addr(0))
 	}

@@ -2,14 +2,14 @@
 # make compat: what was written for a release, or stored by it, works with this commit. Lines that begin with "#>" end
 # the list of jobs.
 #>
-#> All but tests and workers run once for each release; FROM=<commit> picks one. All but tests, loads and upgrade need python3.
+#> All but tests, workers and limits run once for each release; FROM=<commit> picks one. All but tests, loads, limits and upgrade need python3.
 # shellcheck source=tools/jobs/common.sh
 . "$(dirname "$0")/common.sh"
 [ -z "${FROM:-}" ] || releases=("$FROM")
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api tests cli data redis services workflows fields jobs schedules loads workers upgrade; do
+	for name in api tests cli data redis services workflows fields jobs schedules loads workers limits upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -68,6 +68,16 @@ job-workers() { ## real workers of the newest release serve today's nodes, and t
 	"$GO" test -C "$work/$release" -vet=off -trimpath -c -o "$RINGCORE_TEST_PROGRAMS/released-proxied" ./tests/proxied
 	ln -s "$work/$release/examples/workers" "$RINGCORE_TEST_PROGRAMS/released-example"
 	tests 'TestWorkers(Of|Serve)TheLastRelease.*' ./tests/proxied
+}
+
+job-limits() { ## a provider sees no limit exceeded while real nodes go from the newest release to this one, back, and forward; needs Linux and nginx
+	local release=${releases[${#releases[@]} - 1]} source=tools/compat/limited
+	checkout "$release" || return 0
+	[ -d "$work/$release/worker" ] || { echo "$release has no workers" && return 0; }
+	copy-into "$release" $source
+	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-limited" ./$source
+	"$GO" build -trimpath -o "$RINGCORE_TEST_PROGRAMS/limited" ./$source
+	tests TestLimitsHoldThroughAnUpgradeAndARollback ./tests/proxied
 }
 
 job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load; the same with crashes and moved directories
