@@ -227,5 +227,8 @@ func (rt retrier) startAfresh(options event.RetryOptions) error {
 	rt.Store.SetOrigin(o)
 	rt.Store.BytesWritten += len(o.Args) + len(o.Latest)
 	rt.Store.StartAfresh(recovery.Of(rt.turn.load()).LastFailedChild())
+	if d := rt.turn.service.workflows[o.Workflow]; d != nil {
+		rt.Header.SetStopOnCancel(d.stopOnCancel)
+	}
 	return rt.turn.play(rt.turn.newReplay(o, nil))
 }

@@ -126,12 +126,19 @@ func (v review) warnOfMissedChild() {
 	}
 }
 
-// stopBatchIfCanceled cancels the batches of a held run that has a cancel pending. The function of a held run cannot see
-// that cancel.
-func (v review) stopBatchIfCanceled() {
-	if !v.Header.CancelPending() || v.Header.Course.UndoFrom != nil {
+// stopWorkIfCanceled cancels the batches of a held run that was cancelled, since its function cannot act on that cancel.
+// If the cancel lasts, the function will never need its tasks and children either.
+func (v review) stopWorkIfCanceled() {
+	canceler := replay.Canceler{Run: v.Run}
+	switch h := v.Header; {
+	case h.Course.UndoFrom != nil:
+		return
+	case h.HasLastingCancel(), h.CancelWillLast(v.Tx):
+		canceler.CancelAll(v.replay.Steps, record.TaskStep, record.EachStep, record.ChildStep)
+	case h.CancelPending():
+		canceler.CancelAll(v.replay.Steps, record.EachStep)
+	default:
 		return
 	}
-	replay.Canceler{Run: v.Run}.CancelAll(v.replay.Steps, record.EachStep)
 	v.turn.pump().CancelTriesNow(v.replay.Steps)
 }

@@ -120,7 +120,9 @@ func (t *turn) create(o record.Origin) {
 		t.Store.WillHave(record.StoredSignals)
 		t.Tx.Cancel(event.Resume(t.service.name).Name) // see remindOfSignals
 	}
-	if d := t.service.workflows[o.Workflow]; d.overdue > 0 {
+	d := t.service.workflows[o.Workflow]
+	t.Header.SetStopOnCancel(d.stopOnCancel)
+	if d.overdue > 0 {
 		t.setOverdueTimer(d.overdue)
 	}
 	t.setDeadline()

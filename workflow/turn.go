@@ -87,7 +87,7 @@ func (t *turn) play(r *replay.Replay) error {
 	}
 	t.warnOfLateGoroutine()
 	if r.Stopped == replay.Misfits {
-		t.review(r).stopBatchIfCanceled()
+		t.review(r).stopWorkIfCanceled()
 		t.hold(r)
 		return t.Store.Save()
 	}
@@ -188,7 +188,9 @@ func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) 
 func (t *turn) restart(o record.Origin, args json.RawMessage) {
 	o.Latest = args
 	t.Store.SetOrigin(o)
-	t.Store.Restart(t.service.workflows[o.Workflow].unread(args))
+	d := t.service.workflows[o.Workflow]
+	t.Store.Restart(d.unread(args))
+	t.Header.SetStopOnCancel(d.stopOnCancel)
 	t.TraceRestart()
 	event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
 }

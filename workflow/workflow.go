@@ -75,9 +75,9 @@ type Workflow[A, R any] struct {
 	//
 	// The run's deadline is stored when it starts, so neither a [Workflow.Restart] nor a deploy moves it. It does not
 	// apply to the key's next run. At the deadline the run is cancelled once, as by [Workflow.Cancel], but the interrupted
-	// wait returns [ErrTimeout]. If the function returns that error, the run compensates as after any cancel. If it ignores
-	// the error, the run may still complete, and has no further deadline. A run that is compensating already is not
-	// interrupted, and a held (suspended) run sees its timeout when it resumes.
+	// wait returns [ErrTimeout], and "ringcore cluster status" warns. Set StopOnCancel too: without it, a function that
+	// ignores the error goes on, and has no further deadline. A run that is compensating already is not interrupted, and a
+	// held (suspended) run sees its timeout when it resumes.
 	//
 	// [Workflow.Retry] refuses a run that has ended by its timeout, like any cancelled run. If a retry resumes an ended
 	// run or starts it afresh, that run gets a new deadline, a whole Timeout later.
@@ -85,6 +85,18 @@ type Workflow[A, R any] struct {
 	// Until all nodes run a version of Ringcore that supports Timeout (the capability workflow-timeout), a start fails
 	// with ringcore.ErrNotSupported.
 	Timeout time.Duration
+
+	// StopOnCancel makes a cancel or a timeout last. Set it on every new workflow.
+	//
+	// The cancel interrupts the function's wait, which returns ErrCanceled or ErrTimeout. The function may then still take
+	// [Local] and [Update] steps, and call [Run.Undo]. At any other step or wait, Ringcore leaves the function. The run
+	// compensates, and ends as canceled whatever the function returns. So clean up in an Undo function. To ask a run to
+	// finish early in its own way, send it a signal.
+	//
+	// Without StopOnCancel, a cancel interrupts only one wait, and a function that ignores the error goes on. That rule
+	// also applies until all nodes have the capability workflow-executions. A run keeps the value that StopOnCancel had at
+	// its start, until a [Workflow.Restart], so a deploy may set it while runs are open.
+	StopOnCancel bool
 }
 
 // Errors with which a run can end.
@@ -184,8 +196,8 @@ func transient(err error) bool {
 }
 
 // Cancel asks a run to stop. It interrupts the call in which the workflow function is waiting, such as [Future.Wait],
-// which returns ErrCanceled. Later waits are not affected: if the function continues, it takes a second Cancel to
-// interrupt another one.
+// which returns ErrCanceled. With StopOnCancel, the run then compensates and ends as canceled. Without it, later waits
+// are not affected: if the function continues, it takes a second Cancel to interrupt another one.
 //
 // If the run is already compensating or has ended, Cancel does not change its outcome. But [Workflow.Retry] will refuse
 // to resume a failed run after that.
@@ -227,6 +239,7 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d.keepExhausted = f.keepExhausted()
 	d.rerun = f.Rerun
 	d.timeout = f.Timeout
+	d.stopOnCancel = f.StopOnCancel
 	d.sendOrStart = f.sendOrStartMethod
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
 		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.replay.Header.Course.Carried...))

@@ -70,7 +70,7 @@ func (h *Header) NeedsNoCancel() bool {
 	if h.State == Completed {
 		return !h.WasCanceled()
 	}
-	return h.State.Ended() || h.Course.UndoFrom != nil
+	return h.State.Ended() || h.Course.UndoFrom != nil || h.HasLastingCancel()
 }
 
 // IsStopping reports whether the run was cancelled, was killed or has failed, and has yet to finish what follows from that.

@@ -90,7 +90,11 @@ func packRun(h *Header, st *stored) ([]byte, error) {
 	b = appendTexts(b, others)
 	b = appendTexts(b, h.ID, h.Workflow, string(h.State), h.Course.Seed)
 	b = appendNumbers(b, h.Started, h.Ended, h.Latest, int64(h.Course.Logged))
-	b = appendNumbers(b, int64(h.Gathering.Open), int64(h.Gathering.Pause), bit(h.Gathering.Postponed), int64(st.extras))
+	extras := st.extras
+	if h.StopOnCancel {
+		extras |= stopsOnCancel
+	}
+	b = appendNumbers(b, int64(h.Gathering.Open), int64(h.Gathering.Pause), bit(h.Gathering.Postponed), int64(extras))
 	b = appendNumbers(b, len(h.Waiting))
 	b = appendNumbers(b, h.Waiting...)
 	b = appendNumbers(b, len(st.journal))
@@ -115,6 +119,7 @@ func otherFields(h Header, unknown []byte) ([]byte, error) {
 	h.Course.Logged = 0
 	h.Gathering = Gathering{}
 	h.Waiting = nil
+	h.StopOnCancel = false
 	if unknown == nil && reflect.ValueOf(&h).Elem().IsZero() {
 		return nil, nil
 	}
@@ -144,6 +149,10 @@ func unpackRun(b []byte, h *Header, st *stored) (err error) {
 	h.Gathering = Gathering{Open: int(f.number()), Pause: time.Duration(f.number()), Postponed: f.number() != 0}
 	st.packed = true
 	st.extras = Extras(f.number())
+	if st.extras&stopsOnCancel != 0 {
+		h.StopOnCancel = true
+		st.extras &^= stopsOnCancel
+	}
 	for range f.length() {
 		h.Waiting = append(h.Waiting, int(f.number()))
 	}

@@ -65,6 +65,7 @@ const (
 	LongValues
 	StoredSignals
 	OverdueTimer
+	stopsOnCancel // stands for Header.StopOnCancel, whose JSON would cost each turn
 
 	allExtras = originApart | stepsApart | LongValues | StoredSignals | OverdueTimer
 )

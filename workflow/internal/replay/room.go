@@ -3,7 +3,6 @@ package replay
 import (
 	"slices"
 
-	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
@@ -37,8 +36,7 @@ func (r *Replay) WaitForRoom(s *record.Step) error {
 		r.LacksRoom = true
 		r.Interrupt(Yields)
 	}
-	r.Store.Settle(s, nil, typed.ErrCanceled)
-	return nil
+	return r.refuseStep(s)
 }
 
 // addsCall reports whether s is open, and is a task, message or timer meanwhile. A batch bounds its own calls.
