@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -123,7 +124,7 @@ var runCommands = []string{"workflow.retry", "workflow.skip-undo", "workflow.fre
 // operations on single keys other than runCommands. Logging in and out changes nothing in the cluster.
 func audited(r *http.Request, pattern string) bool {
 	if pattern == callMount {
-		method := parseCallPath(r).method
+		method := strings.TrimSuffix(parseCallPath(r).method, runcalls.OnlySuffix)
 		changesRun := slices.Contains(runCommands, method) || strings.HasSuffix(method, ".cancel") // each workflow has its own too
 		return !isRead(r) && changesRun
 	}

@@ -28,7 +28,7 @@ func TestEveryRouteHasAnAccessRule(t *testing.T) {
 func TestOperatorsChangesOfRunsAreAudited(t *testing.T) {
 	for method, want := range map[string]bool{
 		"workflow.retry": true, "workflow%2Eskip-undo": true, "workflow.free": true, "workflow.kill": true, "workflow.cancel": true,
-		"workflow.wake": true, "workflow.trigger": true, "checkout.cancel": true,
+		"workflow.wake": true, "workflow.trigger": true, "checkout.cancel": true, "workflow.kill.only": true, "checkout.cancel.only": true,
 		"workflow.retry-plan": false, "workflow.status": false, "checkout": false,
 	} {
 		if got := audited(httptest.NewRequest("POST", callMount+"orders/"+method+"/17", nil), callMount); got != want {

@@ -64,6 +64,14 @@ func (f Method) Carrying(nameIn func(args []byte) string) Method {
 	return f
 }
 
+// Narrowing returns a command that does nothing which the named one could not do. A worker that is allowed that may call it too.
+//
+// Deprecated: Not for authors. It is exported for package workflow.
+func (f Method) Narrowing(name string) Method {
+	f.narrows = name
+	return f
+}
+
 // CheckCommand implements taskcall.Remote. A call that names no method is left to the vnode, which may have further commands.
 func (m remoteTasks) CheckCommand(body, cmd []byte) error {
 	call, unknown := m.lookUp(command, cmd)
@@ -95,7 +103,7 @@ func (m remoteTasks) CheckCommand(body, cmd []byte) error {
 
 // mayCall reports whether the task f allows c, under any of its names.
 func (f *Method) mayCall(c *Method) bool {
-	return slices.ContainsFunc(f.allows, func(listed commandName) bool { return c.answersTo(listed.name) })
+	return slices.ContainsFunc(f.allows, func(listed commandName) bool { return c.answersTo(listed.name) || c.narrows == listed.name })
 }
 
 func (f *Method) errNotAllowed(name string) error {

@@ -15,10 +15,24 @@ func withName(name string, args []byte) []byte { return header.Header{}.Call(nam
 // the method reads, so the type of the value counts.
 func storingOfArguments(declared reflect.Type, c Codec, args any) storing {
 	values := newStoring(jsoncodec.ShapeFor(declared), or(c))
-	if values.codec == nil && args != nil && declared == reflect.TypeFor[any]() {
+	if args != nil && declared == reflect.TypeFor[any]() && values.writesJSON() {
 		values.shape = jsoncodec.ShapeFor(reflect.TypeOf(args))
 	}
 	return values
+}
+
+func (s *storing) writesJSON() bool {
+	_, enclosed := s.codec.(jsoncodec.Envelope)
+	return s.codec == nil || enclosed
+}
+
+// takeEnvelope returns the codec of s if that is an envelope, and leaves plain JSON in its place.
+func (s *storing) takeEnvelope() jsoncodec.Envelope {
+	envelope, enclosed := s.codec.(jsoncodec.Envelope)
+	if enclosed {
+		s.codec = nil
+	}
+	return envelope
 }
 
 // callBody is the body of a call that is sent now, to a method of a kind. It fails if the method would get other data.
@@ -29,6 +43,7 @@ func callBody[A any](kind string, c Codec, name string, args A) ([]byte, error) 
 }
 
 func encodeSent(kind string, values storing, name string, v any) ([]byte, error) {
+	envelope := values.takeEnvelope()
 	b, err := values.marshal(v)
 	if err != nil {
 		return nil, unencodable(name, err)
@@ -40,7 +55,7 @@ func encodeSent(kind string, values storing, name string, v any) ([]byte, error)
 	if loss := values.shape.VerifySent(values.codec, v, b); loss.Harm > tolerated {
 		return nil, unencodable(name, loss)
 	}
-	return withName(name, b), nil
+	return withName(name, envelope.Enclose(b)), nil
 }
 
 // encode is the body of a call that is stored until it runs.
@@ -55,13 +70,14 @@ func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A) ([]byte, err
 }
 
 func encodeDeferred(tx *ringcore.Tx, values storing, name string, args any) ([]byte, error) {
+	envelope := values.takeEnvelope()
 	b, err := values.exact(tx, args, jsoncodec.MaxStoredDepth)
 	if err != nil {
 		location{}.warn(tx, notStored, name, "a deferred call of "+name+" was refused: "+err.Error())
 		return nil, unencodable(name, err)
 	}
 	values.noteSent(tx, b)
-	return withName(name, jsoncodec.Shorten(values.codec, b)), nil
+	return withName(name, envelope.Enclose(jsoncodec.Shorten(values.codec, b))), nil
 }
 
 func unencodable(method string, why any) error {

@@ -45,6 +45,7 @@ type Method struct {
 	allows []commandName                                 // what a worker's try may call; nil without Allow
 
 	carries func(args []byte) string // see Carrying
+	narrows string                   // see Narrowing
 
 	spacing *spacing           // of a task
 	around  aroundFunc         // set by Around

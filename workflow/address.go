@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/ringcore/ringcore"
@@ -11,8 +12,8 @@ import (
 //
 // An event names a key, and a key has one run after another. A caller's command takes effect at once, so it means the run
 // that it finds. A message or a timer may arrive late, early or twice, when the key has another run than its sender meant.
-// The events between a parent and its child name a step, which tells. For the others only times can tell: see
-// internal/record/request.go.
+// The events between a parent and its child name a step, and those of Only an execution, which tells. For the others
+// only times can tell: see internal/record/request.go.
 
 // addressee is the run that an event is for.
 type addressee uint8
@@ -32,6 +33,7 @@ const (
 	cancelEvent        // or a kill
 	outcomeEvent       // of a child, or of any other step
 	parentsCancelEvent // of the step that waits for the run
+	namedEvent         // any that names an execution
 )
 
 // address is what an event says about its run. Each kind sets only what it has.
@@ -41,12 +43,14 @@ type address struct {
 	parent   *record.Parent // the step that starts or cancels a child
 	workflow string         // of a cancel; empty for any
 	journal  string         // of an outcome: the header's ID when its step began
+
+	execution string // of a named event, which may also have a workflow
 }
 
 // runFor returns the run that the event of tx is for. t is the key's present run; nil if it has none.
 func (s *service) runFor(tx *ringcore.Tx, t *turn, to address) addressee {
 	if t == nil {
-		if to.kind == outcomeEvent || to.kind == signalEvent && s.hasReruns && record.SentBeforeEnd(tx, 0) {
+		if to.kind == outcomeEvent || to.kind == namedEvent || to.kind == signalEvent && s.hasReruns && record.SentBeforeEnd(tx, 0) {
 			return earlierRun
 		}
 		return nextRun
@@ -66,7 +70,7 @@ func (s *service) runFor(tx *ringcore.Tx, t *turn, to address) addressee {
 			return nextRun
 		}
 	case signalOrStartEvent: // any run will do, so it is never late
-		if h.State.Ended() && !h.Exhausted && t.mayBeFollowedBy(to.origin) && !s.schedules.Reserves(tx) {
+		if h.State.Ended() && !h.AwaitsRetry() && t.mayBeFollowedBy(to.origin) && !s.schedules.Reserves(tx) {
 			return nextRun
 		}
 	case cancelEvent:
@@ -78,6 +82,10 @@ func (s *service) runFor(tx *ringcore.Tx, t *turn, to address) addressee {
 		}
 	case outcomeEvent:
 		if to.journal != h.ID {
+			return earlierRun
+		}
+	case namedEvent: // an execution is known only once its run has begun
+		if to.execution != t.Store.Execution() || !t.isRunOf(cmp.Or(to.workflow, h.Workflow), tx.Caller()) {
 			return earlierRun
 		}
 	case parentsCancelEvent:

@@ -119,10 +119,11 @@ func (t *turn) rememberEnd() {
 	}
 }
 
-// Free removes a run that has ended, with its result and its unread signals, so that its key can start another. It fails
-// with ringcore.ErrConflict if the run has not ended, and with ringcore.ErrNotFound if the key has no run of f.
+// Free removes a run that has ended, with its result and its unread signals, so that its key can start another. It also
+// removes the key's past runs of f; with [Workflow.Only], it removes one run and no other. It fails with ringcore.ErrConflict
+// if the run has not ended, and with ringcore.ErrNotFound if the key has no run of f, present or past.
 func (f Workflow[A, R]) Free(ctx context.Context, on typed.Caller, key string) error {
-	_, err := freeCommand(f.Service).Do(ctx, on, key, runFilter{Workflow: f.Name})
+	_, err := onlyCommand(f.only, freeCommand(f.Service)).Do(ctx, on, key, runFilter{Workflow: f.Name})
 	return err
 }
 
@@ -132,19 +133,27 @@ func freeCommand(service string) typed.Command[runFilter, none] {
 
 func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 	tx.UseReserve()
-	t := s.openRunOf(tx, of.Workflow)
-	switch {
-	case t == nil:
-		return none{}, noRun(tx)
-	case !t.Header.State.Ended():
-		return none{}, t.conflict("has not ended: cancel or kill it first")
+	hadPast := record.PastFilter{Workflow: of.Workflow}.Delete(tx)
+	switch t := s.openRunOf(tx, of.Workflow); {
+	case t != nil:
+		return none{}, t.freeEnded()
+	case hadPast:
+		return none{}, tx.Err()
+	}
+	return none{}, noRun(tx)
+}
+
+// freeEnded is Free for the key's present run.
+func (t *turn) freeEnded() error {
+	if !t.Header.State.Ended() {
+		return t.conflict("has not ended: cancel or kill it first")
 	}
 	if err := t.leaveOpenSteps(); err != nil {
-		return none{}, typed.Permanent(err)
+		return typed.Permanent(err)
 	}
 	t.free()
 	t.rememberEnd()
-	return none{}, tx.Err()
+	return t.Tx.Err()
 }
 
 // free removes a run that has ended, before its time.

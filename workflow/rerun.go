@@ -14,6 +14,7 @@ import (
 
 // makeWay removes the run, which has ended, and returns what the next run must know of it: Header.PreviousEnd.
 func (t *turn) makeWay() (previousEnd int64) {
+	t.keepAsPast()
 	t.free()
 	if !t.service.dropsLateSignals(t.Header.Workflow) {
 		return 0
@@ -42,8 +43,11 @@ func (t *turn) refuseRerun(o record.Origin, waiter *record.Parent) error {
 	switch first := t.Store.LoadOrigin(); {
 	case first.Caller != o.Caller:
 		why = "belongs to an end user. Start it as that user, or free its key"
-	case t.Header.Exhausted:
-		why = "has failed since a step ran out of tries. An operator can retry it, or free its key"
+	case t.Header.AwaitsRetry():
+		why = "has failed since a step ran out of tries. An operator can retry it, or free its key. After a kill, a start replaces it"
+	case t.Header.Exhausted && t.Tx.Capability(record.ExecutionsCapability) == 0: // its failure could not be kept
+		why = "has failed since a step ran out of tries, and was killed. Free its key: to replace it, a start needs the capability " +
+			record.ExecutionsCapability
 	case t.mayBeRetriedByParent() && !t.isOnlyParent(first, o, waiter):
 		why = "is a child, which a retry of its parent may need. An operator can retry the parent, or free the child's key"
 	default:
@@ -55,13 +59,15 @@ func (t *turn) refuseRerun(o record.Origin, waiter *record.Parent) error {
 // mayBeRetriedByParent also counts a parent that has only joined the run, or shares it with a caller.
 func (t *turn) mayBeRetriedByParent() bool {
 	hasFailedAParent := len(t.Header.FormerParents) > 0 && t.Store.FailedUnexpectedly()
-	return hasFailedAParent || t.neededByParent()
+	// The kill of a run that is out of tries has emptied its FormerParents.
+	hasHadAParent := t.Header.Exhausted && (t.Header.OtherParent || t.Store.LoadOrigin().Parent != "")
+	return hasFailedAParent || hasHadAParent || t.neededByParent()
 }
 
 // isOnlyParent reports whether o comes from the only key that has waited for the run. That parent has gone on to a later
 // step or a later run, so it no longer needs this child.
 func (t *turn) isOnlyParent(first, o record.Origin, waiter *record.Parent) bool {
-	if waiter == nil {
+	if waiter == nil || t.Header.Exhausted && t.Header.OtherParent {
 		return false
 	}
 	isOther := func(p record.Parent) bool { return !waiter.SameKey(p) }

@@ -424,16 +424,18 @@ func TestLoggerOfAResidentFunctionNamesThePresentTurn(t *testing.T) {
 	v, log := new(visits), new(logLines)
 	cfg := config(v.residentFlow(fn))
 	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
+	var execution string
 	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		s := story{c, t}
 		s.start("a", 0)
 		s.signal("a", 1)
 		must(t, never.Send(t.Context(), s.Node(0), "a", 1))
 		s.wantResult("a", 0, nil)
+		execution = s.executionOf(flow, "a")
 	})
 	if v.begun.Load() != 2 || len(log.all) != 2 ||
-		!strings.Contains(log.all[0], "method=number workflow=flow g.kept=1 g.round=1") ||
-		!strings.Contains(log.all[1], "method=never workflow=flow g.kept=1 g.round=2") {
+		!strings.Contains(log.all[0], "method=number workflow=flow execution="+execution+" g.kept=1 g.round=1") ||
+		!strings.Contains(log.all[1], "method=never workflow=flow execution="+execution+" g.kept=1 g.round=2") {
 		t.Errorf("after %d calls the log has %q", v.begun.Load(), log.all)
 	}
 }

@@ -27,7 +27,7 @@ import (
 // ringcore.ErrConflict, and says why. For example, its compensations may have run already. Or it may belong to a
 // [Schedule] without Overlap, of which another run is open.
 func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) error {
-	return sendRetry(ctx, on, f.Service, key, event.RetryOptions{Workflow: f.Name})
+	return sendRetry(ctx, on, f.Service, key, f.only, event.RetryOptions{Workflow: f.Name})
 }
 
 // RetryAfresh is like Retry, but if an ended run or one of its children cannot be resumed, that run starts again from
@@ -36,15 +36,15 @@ func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) 
 // The run then takes all steps again, and its tasks get new idempotency keys (run.ID). So each effect that no
 // compensation has reversed happens twice. You must also send the signals again that the run had read.
 func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key string) error {
-	return sendRetry(ctx, on, f.Service, key, event.RetryOptions{Workflow: f.Name, Afresh: true})
+	return sendRetry(ctx, on, f.Service, key, f.only, event.RetryOptions{Workflow: f.Name, Afresh: true})
 }
 
-func sendRetry(ctx context.Context, on typed.Caller, service, key string, options event.RetryOptions) error {
+func sendRetry(ctx context.Context, on typed.Caller, service, key string, only naming, options event.RetryOptions) error {
 	args, _ := json.Marshal(options) // strings and booleans always encode
 	if err := schedulewatch.CheckRetry(ctx, on, service, key, args); err != nil {
 		return err
 	}
-	_, err := retryCommand(service).Do(ctx, on, key, options)
+	_, err := onlyCommand(only, retryCommand(service)).Do(ctx, on, key, options)
 	return err
 }
 

@@ -43,6 +43,9 @@ func (rt retrier) warnFormerParents() {
 		if rt.Tx.CheckSend(p.Service) == nil {
 			rt.tellOfRisk(p)
 		}
+		if rt.Header.Exhausted && rt.Store.LoadOrigin().Parent != record.Derive(p.Service, p.Key) {
+			rt.Header.NoteOtherParent()
+		}
 	}
 	rt.Header.ForgetFormerParents()
 }

@@ -74,6 +74,9 @@ func (s Schedule) calendar() (calendar.Calendar, error) {
 // args computes the arguments of a run from its due time, which is in the schedule's zone. It must be quick, and have
 // no side effects. If args is nil, each run gets the zero value of A.
 func (f Workflow[A, R]) On(s Schedule, args func(due time.Time) A) Part {
+	if f.only != "" {
+		return typed.Invalid(errNamedPart)
+	}
 	return schedulePart{Schedule: s, workflow: f.Name, owner: f.Service, args: func(tx *ringcore.Tx, due time.Time) ([]byte, error) {
 		var value A
 		if args != nil {

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 
@@ -52,7 +53,9 @@ type SendOrStartRequest[T, A any] struct {
 // Its name is that of the workflow with ".send-or-start". End users can call it if the signal and the workflow are both
 // Public.
 func SendOrStartCommand[T, A, R any](signal Signal[T], value T, flow Workflow[A, R], args A) (typed.Command[SendOrStartRequest[T, A], struct{}], SendOrStartRequest[T, A]) {
-	return sendOrStartOf[T](flow), SendOrStartRequest[T, A]{Signal: signal.Name, Value: value, Args: args}
+	command := sendOrStartOf[T](flow)
+	command.Codec = cmp.Or(flow.only, signal.only).ofStart()
+	return command, SendOrStartRequest[T, A]{Signal: signal.Name, Value: value, Args: args}
 }
 
 func sendOrStartOf[T, A, R any](f Workflow[A, R]) typed.Command[SendOrStartRequest[T, A], none] {

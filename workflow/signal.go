@@ -27,6 +27,8 @@ type Signal[T any] struct {
 	// and workflows. Clients and HTTP callers are refused. Use it if a command of yours validates the signal and then
 	// sends it, so that callers cannot bypass that command.
 	Internal bool
+
+	only naming // set by Only
 }
 
 // Command returns the typed command that delivers the signal. Use that command's Send method to signal from inside a
@@ -39,7 +41,7 @@ type Signal[T any] struct {
 // was open when the signal was sent has since been replaced or deleted, the signal is dropped, and "ringcore cluster
 // status" warns. But a handler that sends the next run's start and then a signal reaches that run.
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
-	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public, Internal: g.Internal}
+	return onlyCommand(g.only, typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public, Internal: g.Internal})
 }
 
 // Send stores the signal for the run under key. A run reads the signals of one name in the order in which they arrived.
@@ -68,12 +70,16 @@ func (g Signal[T]) Next(w *Run) *Future[T] {
 type declaredSignal struct {
 	public, internal bool
 	inspect          decode.Inspector
+	named            typed.Method // its command for senders that name a run
 	// recode reads a value that has not come through the signal's own command, and returns it as that would store it.
 	recode func(*ringcore.Tx, json.RawMessage) (json.RawMessage, error)
 }
 
 func (g Signal[T]) register(s *service) typed.Methods {
-	s.signals[g.Name] = &declaredSignal{public: g.Public, internal: g.Internal, inspect: decode.Inspect[T], recode: g.recode}
+	if g.only != "" {
+		return typed.Methods{typed.Invalid(errNamedPart)}
+	}
+	s.signals[g.Name] = &declaredSignal{public: g.Public, internal: g.Internal, inspect: decode.Inspect[T], named: g.namedMethod(s), recode: g.recode}
 	return typed.Methods{g.Command().By(func(tx *ringcore.Tx, value T) (none, error) {
 		encoded, err := typed.Encode(tx, nil, value, nil)
 		if err != nil {
@@ -81,6 +87,17 @@ func (g Signal[T]) register(s *service) typed.Methods {
 		}
 		return none{}, s.signal(tx, record.Signal{Name: g.Name, Value: encoded})
 	})}
+}
+
+func (g Signal[T]) namedMethod(s *service) typed.Method {
+	anyRun := scope{service: s, public: g.Public, internal: g.Internal}
+	return namedCommand(anyRun, g.Name, func(tx *ringcore.Tx, execution string, value T) (none, error) {
+		encoded, err := typed.Encode(tx, nil, value, nil)
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, anyRun.signal(tx, execution, record.Signal{Name: g.Name, Value: encoded})
+	})
 }
 
 func (g Signal[T]) recode(tx *ringcore.Tx, sent json.RawMessage) (json.RawMessage, error) {

@@ -30,13 +30,17 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 	case to == nextRun && (t == nil || t.Header.State.Ended()):
 		return s.startNext(tx, t, o, waiter, nil)
 	case to == nextRun && waiter == nil: // if it joined, the cancel would take it along, and its work would never be done
-		return t.conflict("has been cancelled and has not ended, so nothing was started: start again after its end, or kill it first")
+		return t.errStillStopping()
 	case t.retrier().outdatedBy(o):
 		t.JoinTrace()
 		return t.repeatChild(o, waiter)
 	}
 	t.JoinTrace()
 	return t.join(o, waiter)
+}
+
+func (t *turn) errStillStopping() error {
+	return t.conflict("has been cancelled and has not ended, so nothing was started: start again after its end, or kill it first")
 }
 
 // seedOfStart returns the seed of a run that gets none from a parent.
@@ -62,21 +66,10 @@ func (s *service) checkStart(tx *ringcore.Tx, o *record.Origin) error {
 // startNext begins the key's next run, in place of the ended one unless that is nil. first is the signal that comes with
 // the start, if any.
 func (s *service) startNext(tx *ringcore.Tx, ended *turn, o record.Origin, waiter *record.Parent, first *record.Signal) error {
-	if s.workflows[o.Workflow].timeout > 0 && tx.Capability(record.TimeoutCapability) == 0 {
-		return needsCapability("a workflow with a Timeout", record.TimeoutCapability)
+	t, err := s.createNext(tx, ended, o, waiter)
+	if t == nil {
+		return err
 	}
-	var previousEnd int64
-	if ended != nil {
-		if why := ended.refuseRerun(o, waiter); why != nil {
-			return refuseStart(tx, waiter, why)
-		}
-		if err := ended.prepareRerun(); err != nil {
-			return err
-		}
-		previousEnd = ended.makeWay()
-	}
-	t := s.newTurn(newRun(tx, o, previousEnd))
-	t.create(o)
 	if first != nil {
 		if err := t.storeSignal(*first); err != nil {
 			return err
@@ -85,7 +78,31 @@ func (s *service) startNext(tx *ringcore.Tx, ended *turn, o record.Origin, waite
 	return t.launch(o, waiter)
 }
 
-// repeatChild replaces a child from before its parent has started afresh. The child keeps its unread signals.
+// createNext returns the run that startNext launches. It returns nil if the start is refused, which the waiter has been told.
+func (s *service) createNext(tx *ringcore.Tx, ended *turn, o record.Origin, waiter *record.Parent) (*turn, error) {
+	if s.workflows[o.Workflow].timeout > 0 && tx.Capability(record.TimeoutCapability) == 0 {
+		return nil, needsCapability("a workflow with a Timeout", record.TimeoutCapability)
+	}
+	var previousEnd int64
+	var written int
+	if ended != nil {
+		if why := ended.refuseRerun(o, waiter); why != nil {
+			return nil, refuseStart(tx, waiter, why)
+		}
+		if err := ended.prepareRerun(); err != nil {
+			return nil, err
+		}
+		previousEnd = ended.makeWay()
+		written = ended.Store.BytesWritten
+	}
+	t := s.newTurn(newRun(tx, o, previousEnd))
+	t.create(o)
+	t.Store.BytesWritten += written
+	return t, nil
+}
+
+// repeatChild replaces a child from before its parent has started afresh. The child keeps its unread signals, except
+// those that name the replaced run.
 func (t *turn) repeatChild(o record.Origin, waiter *record.Parent) error {
 	if risk := t.retrier().riskOfReplacing(o); risk != "" {
 		return refuseRetry(t.Tx, waiter, "was not started afresh. "+risk+": check it, and retry or free it by its key")
@@ -95,11 +112,16 @@ func (t *turn) repeatChild(o record.Origin, waiter *record.Parent) error {
 	if o.Bulk {
 		recovery.Of(replaced).WarnOfUnusedUndos()
 	}
+	t.keepAsPast()
+	for _, name := range record.DropNamedSignals(t.Tx) {
+		t.Store.Notice(record.StraySignal, name+" named", "has started afresh as another execution, and a signal %q that named the former one was dropped", name)
+	}
 	t.Tx.Cancel(event.Forget(t.service.name).Name)
 	t.Tx.UnmarkRun()
 	t.Store.Remove()
 	again := t.service.newTurn(newRun(t.Tx, o, t.Header.PreviousEnd))
 	again.create(o)
+	again.Store.BytesWritten += t.Store.BytesWritten
 	again.Header.Course.NoteFailedChild(failedChild)
 	return again.launch(o, waiter)
 }

@@ -106,10 +106,10 @@ func (t *turn) play(r *replay.Replay) error {
 
 // saveAndGoOn saves a run that may have ended. If a successor then replaces it, t becomes the turn of that.
 func (t *turn) saveAndGoOn() error {
-	if err := t.Store.Save(); err != nil || t.successor == nil {
-		return err
+	if t.successor != nil { // the turn may have no room to write the outcome twice, for the run and for the past run
+		return t.startSuccessor()
 	}
-	return t.startSuccessor()
+	return t.Store.Save()
 }
 
 // A run without room for its next step looks again after a tenth of the time that it has waited, within these bounds.
@@ -146,7 +146,7 @@ func (t *turn) hold(r *replay.Replay) {
 	t.Header.Hold(t.Tx.Now(), reason)
 	if !wasHeld {
 		if r.Stack != nil {
-			t.Tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(r.Stack))
+			t.Tx.Logger().Warn("a workflow has panicked", "execution", t.Store.Execution(), "err", reason, "stack", string(r.Stack))
 		}
 		t.TraceStop(&typed.Problem{Code: string(record.Held), Detail: reason})
 	}

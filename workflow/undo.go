@@ -15,7 +15,7 @@ import (
 // A second call may skip the next compensation too, so look at the run's status before you repeat a call. SkipUndo
 // fails with ringcore.ErrConflict if the run is not inside a compensation.
 func (f Workflow[A, R]) SkipUndo(ctx context.Context, on typed.Caller, key string) error {
-	_, err := skipUndoCommand(f.Service).Do(ctx, on, key, runFilter{Workflow: f.Name})
+	_, err := onlyCommand(f.only, skipUndoCommand(f.Service)).Do(ctx, on, key, runFilter{Workflow: f.Name})
 	return err
 }
 

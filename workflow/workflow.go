@@ -18,9 +18,9 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
-// Workflow declares a workflow with arguments A and result R, both stored as JSON. A run is one execution of it, and is
-// identified by a key that you choose (a workflow ID). All workflows of a service share their keys, and a key has at
-// most one run at a time.
+// Workflow declares a workflow with arguments A and result R, both stored as JSON. A run of it has a key
+// that you choose (a workflow ID), and an ID of its own, its execution (a run ID): see [Workflow.Begin]. All workflows of a
+// service share their keys, and a key has at most one run at a time.
 type Workflow[A, R any] struct {
 	Service string
 	Name    string // unique among the service's commands, signals and workflows; keep it stable across releases
@@ -48,8 +48,9 @@ type Workflow[A, R any] struct {
 	// [Workflow.Result] first. A Child step does that waiting by itself.
 	//
 	// Some ended runs are not replaced either, and the start fails with ringcore.ErrConflict: a run that failed because
-	// a step ran out of tries, a child that a retry of its parent may still need, and a run of another workflow or
-	// another end user. [Workflow.Free] deletes such a run.
+	// a step ran out of tries and was not killed since, a child that a retry of its parent may still need, and a run of
+	// another workflow or another end user. [Workflow.Free] deletes such a run. A replaced run may leave its outcome: see
+	// [Workflow.Past].
 	//
 	// Ringcore itself sometimes repeats a start: after a backup is restored, when a parent is retried, or for a
 	// schedule. It recognizes those repeats, and begins no second run for them. It cannot recognize a repeat by your
@@ -97,6 +98,8 @@ type Workflow[A, R any] struct {
 	// also applies until all nodes have the capability workflow-executions. A run keeps the value that StopOnCancel had at
 	// its start, until a [Workflow.Restart], so a deploy may set it while runs are open.
 	StopOnCancel bool
+
+	only naming // set by Only
 }
 
 // Errors with which a run can end.
@@ -127,17 +130,17 @@ type wholeOutcome[R any] struct {
 // Command returns the typed command that starts a run. Use that command's Send method to start a run from inside a
 // handler, or its Once method to add an idempotency key.
 func (f Workflow[A, R]) Command() typed.Command[A, struct{}] {
-	return typed.Command[A, none]{Service: f.Service, Name: f.Name, Public: f.Public}
+	return typed.Command[A, none]{Service: f.Service, Name: f.Name, Public: f.Public, Codec: f.only.ofStart()}
 }
 
 func (f Workflow[A, R]) result() typed.Query[none, record.Outcome[R]] {
-	return typed.Query[none, record.Outcome[R]]{Service: f.Service, Name: f.Name + ".result", Public: f.Public}
+	return onlyQuery(f.only, typed.Query[none, record.Outcome[R]]{Service: f.Service, Name: f.Name + ".result", Public: f.Public})
 }
 
 // Status returns the query for the state and the steps of a run. Call the query's Do method to read them once, or its
 // Follow method to be told when they change. End users are not shown the steps.
 func (f Workflow[A, R]) Status() typed.Query[struct{}, Status] {
-	return typed.Query[none, Status]{Service: f.Service, Name: f.Name + ".status", Public: f.Public}
+	return onlyQuery(f.only, typed.Query[none, Status]{Service: f.Service, Name: f.Name + ".status", Public: f.Public})
 }
 
 // CancelCommand returns the typed command behind [Workflow.Cancel]. A handler can cancel a run with that command's Send
@@ -154,7 +157,7 @@ func (f Workflow[A, R]) Status() typed.Query[struct{}, Status] {
 // A timer outlasts the run that was open when it was set, and cancels whichever run the key has when it is due. To give
 // each run a deadline of its own, use Workflow.Timeout.
 func (f Workflow[A, R]) CancelCommand() typed.Command[struct{}, struct{}] {
-	return typed.Command[none, none]{Service: f.Service, Name: f.Name + ".cancel", Public: f.Public}
+	return onlyCommand(f.only, typed.Command[none, none]{Service: f.Service, Name: f.Name + ".cancel", Public: f.Public})
 }
 
 // Start begins a run under key, and returns once the run is stored. If the key already has a run of f with the same
@@ -174,7 +177,7 @@ func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, 
 // the cluster is unavailable, until ctx ends. An error of the function is returned as a *typed.Problem. If the key has
 // no run, Result fails with ringcore.ErrNotFound. If a start replaces the run (see Rerun) before Result has seen its
 // end, Result waits for the new run. Likewise, if an unread signal of [SendOrStart] starts a successor, Result
-// waits for that run.
+// waits for that run. To get the result of one particular run, use [Workflow.Only].
 func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
 	var zero R
 	var last error
@@ -211,9 +214,10 @@ func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string)
 
 // Kill terminates the run at once with ErrKilled, even if it is held (suspended). Its tasks and children are cancelled,
 // and no compensation ([Run.Undo]) runs. If the key has no run, Kill removes the signals that were sent to it in
-// advance. If the run has already failed, Kill only makes [Workflow.Retry] refuse it, as Cancel does.
+// advance. If the run has already failed, Kill makes [Workflow.Retry] refuse it, as Cancel does. Unlike Cancel, it also
+// lets a start replace a run that is out of tries (see Rerun), unless that is a child which its parent may need.
 func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) error {
-	_, err := killCommand(f.Service).Do(ctx, on, key, none{})
+	_, err := onlyCommand(f.only, killCommand(f.Service)).Do(ctx, on, key, none{})
 	return err
 }
 
@@ -233,6 +237,9 @@ func (f Workflow[A, R]) Restart(args A) (R, error) {
 
 // By sets the workflow's function, which must be deterministic: see the package documentation.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
+	if f.only != "" {
+		return typed.Invalid(errNamedPart)
+	}
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
 	d.resident = f.Resident
 	d.args = jsoncodec.ShapeOf[A]()
@@ -254,6 +261,7 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 		return err
 	}
 	d.methods = f.methods
+	d.executionMethods = f.executionMethods
 	return d
 }
 
@@ -274,11 +282,15 @@ func (f Workflow[A, R]) methods(s *service) typed.Methods {
 	}
 }
 
-func (f Workflow[A, R]) resultMethod() typed.Method {
+func hasIsZero[R any]() bool {
 	type zeroer interface{ IsZero() bool }
 	_, asksValue := any(*new(R)).(zeroer)
 	_, asksPointer := any(new(R)).(zeroer)
-	if asksValue || asksPointer {
+	return asksValue || asksPointer
+}
+
+func (f Workflow[A, R]) resultMethod() typed.Method {
+	if hasIsZero[R]() {
 		return typed.Query[none, wholeOutcome[R]](f.result()).By(onlyRunsOf(f.Name, f.onWholeResult))
 	}
 	return f.result().By(onlyRunsOf(f.Name, f.onResult))

@@ -19,6 +19,7 @@ const (
 	ItemsQuery  = "workflow.items"     // a coverage query, from a Filter to the Items of each run
 	DropCommand = "workflow.drop-item" // takes an Address
 	StatusQuery = "workflow.status"
+	PastQuery   = "workflow.past"
 
 	Answer = "workflow.answer"
 	Child  = "workflow.child"
@@ -31,6 +32,20 @@ const (
 	Close   = "workflow.close"
 	Purged  = "workflow.purged" // takes an Erased, within the command that purges the key
 )
+
+// The endings of the methods that came with executions.
+const (
+	BeginSuffix = ".begin" // after a workflow's name
+	OnlySuffix  = ".only"  // after the name of any method of a run
+)
+
+// ExecutionsCapability says that all members take calls that name an execution, keep past runs, and obey StopOnCancel.
+const ExecutionsCapability = "workflow-executions"
+
+// NeedsExecutions reports whether a method of a service with workflows is one that came with that capability.
+func NeedsExecutions(method string) bool {
+	return strings.HasSuffix(method, BeginSuffix) || strings.HasSuffix(method, OnlySuffix)
+}
 
 // EndsMap has the time at which the key's last run has ended, and expires by itself. A purge leaves it, since signals for
 // that run may still be under way.

@@ -25,6 +25,7 @@ type unreadSignal struct {
 
 	Start json.RawMessage `json:"start,omitempty"` // as in Signal
 	Own   bool            `json:"own,omitzero"`    // likewise
+	Named bool            `json:"named,omitzero"`  // likewise
 }
 
 // Signal is a signal that arrives.
@@ -35,6 +36,8 @@ type Signal struct {
 	Start json.RawMessage
 	// Own says that it was sent before the start that now waits for the key, so that it is not for the next run.
 	Own bool
+	// Named says that it names the execution of the present run. It is then also Own.
+	Named bool
 }
 
 // UnreadSignals is the signals of a key that no step has taken.
@@ -77,11 +80,27 @@ func storeSignal(tx *ringcore.Tx, g Signal, at int64, trace string) error {
 	if _, oldest, _ := OldestSignal(tx, name); number-oldest.Number >= maxUnread {
 		return ringcore.Errorf(ringcore.CodeRefused, "the key %q has %d unread signals %q: send this one when its run has read some", tx.Key(), maxUnread, name)
 	}
-	unread := unreadSignal{Number: number, At: at, Value: value, Trace: trace, Start: g.Start, Own: g.Own}
+	unread := unreadSignal{Number: number, At: at, Value: value, Trace: trace, Start: g.Start, Own: g.Own, Named: g.Named}
 	if ahead := TimeOf(at).Sub(tx.Now()); ahead > SignalGrace {
 		unread.Ahead = ahead.Microseconds()
 	}
 	return UnreadSignals.Put(tx, fmt.Sprintf("%s\x00%020d", name, number), unread)
+}
+
+// DropNamedSignals deletes the unread signals that name the key's run, and returns their names.
+func DropNamedSignals(tx *ringcore.Tx) (names []string) {
+	var keys []string
+	for key, g := range UnreadSignals.Ascend(tx, "", "") {
+		if g.Named {
+			keys = append(keys, key)
+		}
+	}
+	for _, key := range keys {
+		tx.Map(SignalsMap).Delete([]byte(key))
+		name, _, _ := strings.Cut(key, "\x00")
+		names = append(names, name)
+	}
+	return names
 }
 
 // Successor is the start of a run that an unread signal asks for.

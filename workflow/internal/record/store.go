@@ -67,7 +67,9 @@ const (
 	OverdueTimer
 	stopsOnCancel // stands for Header.StopOnCancel, whose JSON would cost each turn
 
-	allExtras = originApart | stepsApart | LongValues | StoredSignals | OverdueTimer
+	Named Extras = 1 << 6 // Begin has given out its execution, so it may have to stay as a past run
+
+	allExtras = originApart | stepsApart | LongValues | StoredSignals | OverdueTimer | Named
 )
 
 // Store reads and writes the records of one run, in one command.
@@ -118,7 +120,7 @@ func NewStore(tx *ringcore.Tx, h Header) Store { return Store{tx: tx, header: h}
 // Open reads the header of the key's run. It reports false if the key has none, or tx has failed.
 func Open(tx *ringcore.Tx) (st Store, found bool) { return OpenOf(tx, nil) }
 
-// OpenOf is Open for a scan, whose tx has no key. Such a store reads the header, the summary and the open steps.
+// OpenOf is Open for a scan, whose tx has no key. Such a store reads the header, the origin, the summary and the open steps.
 func OpenOf(tx *ringcore.Tx, key []byte) (st Store, found bool) {
 	st.tx = tx
 	st.scanned = key
@@ -209,10 +211,10 @@ func (st *Store) LoadOrigin() Origin {
 	switch {
 	case st.originKnown:
 	case st.packed:
-		b, _ := st.tx.Map(headerMap).Get([]byte(originKey))
+		b, _ := st.entries(headerMap).Get([]byte(originKey))
 		st.tx.Fail(unpackOrigin(b, &st.origin))
 	default:
-		st.origin, _, _ = PlainOrigins.Get(st.tx, originKey)
+		st.origin, _, _ = PlainOrigins.Of("", string(st.scanned)).Get(st.tx, originKey)
 	}
 	st.originKnown = true
 	return st.origin
@@ -337,7 +339,7 @@ func (st *Store) clearJournal() {
 		o := st.LoadOrigin()
 		st.Remove()
 		st.Create(o)
-		st.WillHave(StoredSignals | OverdueTimer)
+		st.WillHave(Named | StoredSignals | OverdueTimer)
 		return
 	}
 	st.removeJournal()

@@ -92,6 +92,7 @@ func (h *Header) Revive() {
 	h.Ended = 0
 	h.RefusedAt = 0
 	h.FaultedAt = 0
+	h.AbandonedAt = 0
 	h.Exhausted = false
 	h.Withdrawn = false
 	h.Superseded = false

@@ -21,7 +21,7 @@ func (r *Replay) Logger() *slog.Logger {
 // in memory keeps its logger over many turns, and each line must name the method and trace of the present one.
 func (r *Replay) handlerOfTurn() slog.Handler {
 	if r.turnHandler == nil {
-		r.turnHandler = r.Tx.Logger().With("workflow", r.Origin.Workflow).Handler()
+		r.turnHandler = r.Tx.Logger().With("workflow", r.Origin.Workflow, "execution", r.Origin.Execution(r.Header)).Handler()
 	}
 	return r.turnHandler
 }
