@@ -2,6 +2,7 @@ package stories
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -22,7 +23,13 @@ func naps() ringcore.Service {
 	busy := workflow.Workflow[none, none]{Service: "naps", Name: "busy"}
 	timed := workflow.Workflow[none, none]{Service: "naps", Name: "timed", Timeout: time.Minute}
 	later := typed.Task[none, none]{Service: "naps", Name: "later"}
+	alarm := typed.Command[none, none]{Service: "naps", Name: "alarm"}
 	return workflow.Service("naps",
+		alarm.By(func(tx *ringcore.Tx, _ none) (none, error) {
+			return none{}, errors.Join(
+				nap.BeginCommand().At(tx, "begin", tx.Now().Add(time.Minute), none{}),
+				nap.Only("0123456789abcdef").CancelCommand().At(tx, "cancel", tx.Now().Add(time.Minute), none{}))
+		}),
 		nap.By(func(w *workflow.Run, _ none) (none, error) { return w.After(time.Hour).Wait() }),
 		timed.By(func(w *workflow.Run, _ none) (none, error) { return w.After(time.Hour).Wait() }),
 		busy.By(func(w *workflow.Run, _ none) (none, error) {
@@ -113,6 +120,18 @@ func TestRollbackCheckCountsTheRunsWithADeadline(t *testing.T) {
 		s.ok("call naps timed timed")
 		s.exits(base.ExitRefused, check, "workflow-timeout: release 8 cannot handle 1 of")
 		s.ok("cluster rollback-check --to 9", "a rollback to release 9 is possible")
+		time.Sleep(2 * time.Minute)
+		s.ok(check, "is possible")
+	})
+}
+
+func TestRollbackCheckCountsThePendingCallsThatNeedExecutions(t *testing.T) {
+	const check = "cluster rollback-check --to 9"
+	napStory(t, 1, func(_ *testing.T, s *site) {
+		s.ok("call naps nap.begin named")
+		s.ok(check, "is possible", "workflow-executions=0", "Begin and Only fail")
+		s.ok("call naps alarm timed")
+		s.exits(base.ExitRefused, check, "workflow-executions: release 9 cannot handle 2 of")
 		time.Sleep(2 * time.Minute)
 		s.ok(check, "is possible")
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -28,7 +29,7 @@ func (c *Cluster) CountStoredWork(ctx context.Context, workflows []string) (admi
 		}
 	}
 	for _, service := range c.Known().Services() {
-		err := c.countCalls(ctx, service.Name, counts)
+		err := c.countCalls(ctx, service.Name, workflows, counts)
 		if err == nil && slices.Contains(workflows, service.Name) {
 			err = c.countRuns(ctx, service.Name, counts)
 		}
@@ -39,7 +40,7 @@ func (c *Cluster) CountStoredWork(ctx context.Context, workflows []string) (admi
 	return admin.StoredWorkView{Counts: counts}, nil
 }
 
-func (c *Cluster) countCalls(ctx context.Context, service string, counts map[string]int64) error {
+func (c *Cluster) countCalls(ctx context.Context, service string, workflows []string, counts map[string]int64) error {
 	for _, parked := range []bool{false, true} {
 		complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
 			if call.Queue() != "" || call.OnWorker() || c.Vnodes.IsRemote(service, call) {
@@ -47,6 +48,9 @@ func (c *Cluster) countCalls(ctx context.Context, service string, counts map[str
 			}
 			if call.HasWorkerTimeout() {
 				counts[work.TimeoutCapability]++
+			}
+			if shown := c.DescribeCall(service, call); runcalls.NeedsExecutions(shown.Method) && slices.Contains(workflows, shown.Service) {
+				counts[runcalls.ExecutionsCapability]++
 			}
 			switch h, _ := header.Parse(call.Body, header.Task|header.Question); {
 			case h.Has(header.Task):
