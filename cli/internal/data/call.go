@@ -29,7 +29,8 @@ type methodCall struct {
 	limit  uint
 	after  string
 
-	hasOnce func() bool // reports whether --idempotency-key was given
+	hasOnce  func() bool // reports whether --idempotency-key was given
+	aboutRun bool        // the method is the result or the status of a workflow's run
 }
 
 func (a *app) callCommand() *cobra.Command {
@@ -39,7 +40,10 @@ func (a *app) callCommand() *cobra.Command {
 		Short: "Call a method of a service, or follow a query",
 		Long: `Print the method's reply as JSON. Commands and queries take a KEY. Coverage queries and aggregates scan all
 partitions, and take none. If you omit JSON, the arguments are zero values; pass - to read them from standard input.
-ringcore service describe lists the methods.`,
+ringcore service describe lists the methods.
+
+To start or signal a workflow's run, name the workflow or the signal as METHOD. To wait for a run, and get an exit
+code for its failure, use ringcore workflow result.`,
 		Example: `  ringcore call auction bid lot-7 '{"bidder":"ann","amount":120}'
   ringcore call auction get lot-7 --follow`,
 		Args: cobra.RangeArgs(2, 4),
@@ -49,7 +53,7 @@ ringcore service describe lists the methods.`,
 	}
 	c.hasOnce = func() bool { return cmd.Flags().Changed("idempotency-key") }
 	cmd.Flags().BoolVarP(&c.follow, "follow", "f", false, "print a query's reply and then each new one, a line each, until interrupted")
-	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies; for a coverage query: print a page of this many items")
+	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies, or at a run's end; for a coverage query: print a page of this many items")
 	cmd.Flags().StringVar(&c.after, "after", "", "for a coverage query: the cursor to continue from, found as next in the last item of a page")
 	cmd.Flags().StringVar(&c.once, "idempotency-key", "", "a repeat of the command with this value gets the first reply, and does not run again")
 	return cmd
@@ -67,6 +71,7 @@ func (c *methodCall) run(ctx context.Context, api *base.APIClient, service, meth
 	if err != nil {
 		return err
 	}
+	c.aboutRun = m.Kind == "query" && isAboutRun(&described, method)
 	r := base.Request{Method: http.MethodPost, Path: "/v1/services/" + service + "/" + base.Segment(method), Header: http.Header{}}
 	usage := fmt.Sprintf("ringcore call %s %s", service, base.ShellWord(method))
 	switch example := " " + base.ShellWord(string(m.Args)); {
@@ -141,6 +146,9 @@ func (c *methodCall) send(ctx context.Context, api *base.APIClient, m *admin.Met
 	if err != nil {
 		return err
 	}
+	if c.endOfRun(reply).failed {
+		c.Note("the query has succeeded, but the run has not: ringcore workflow result exits with 1 for such a run")
+	}
 	return c.PrintJSON(json.RawMessage(reply))
 }
 
@@ -190,9 +198,10 @@ func (c *methodCall) followQuery(ctx context.Context, api *base.APIClient, r bas
 		default:
 			printed++
 			_, err = fmt.Fprintln(c.Out, e.data)
+			done = c.limit > 0 && c.endOfRun([]byte(e.data)).ended // no further reply need ever come
 		}
 		last = cmp.Or(e.data, last)
-		return c.limit > 0 && printed == c.limit, err
+		return done || c.limit > 0 && printed == c.limit, err
 	}
 	return s.run(ctx, api)
 }

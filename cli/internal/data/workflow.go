@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 )
 
 // runStatus is what is printed of a workflow.Status. The commands know workflows only by their methods over HTTP.
@@ -32,6 +33,10 @@ type runStatus struct {
 	Args, Result            json.RawMessage
 	StepResults             []string `json:"step_results"`
 	SkippedUndos            []int    `json:"skipped_undos"`
+
+	Execution string
+	Replaced  bool
+	Parents   []struct{ Service, Key string }
 }
 
 type runStep struct {
@@ -47,28 +52,36 @@ var runStates = []string{"running", "undoing", "held", "completed", "failed", "c
 
 func (a *app) workflowCommand() *cobra.Command {
 	return base.Group("workflow", "Inspect, retry, cancel or kill the runs of workflows",
-		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.Watchable(a.workflowSchedules()), a.workflowRetry(), a.workflowWake(),
+		a.Watchable(a.workflowList()), a.Watchable(forOneRun(a.workflowShow())), forOneRun(a.workflowResult()),
+		a.Watchable(a.workflowSchedules()), forOneRun(a.workflowRetry()), forOneRun(a.workflowWake()),
 		a.workflowSteer("cancel", "Cancel a run: interrupt its current wait, so that it can undo its steps"),
 		a.workflowSteer("kill", "End a run at once, even a held (suspended) one, without undoing its steps"),
 		a.workflowTrigger(),
 		a.workflowSteer("skip-undo", "Skip a run's current Undo function (compensation), so that the remaining ones run"),
-		a.workflowSteer("free", "Delete a finished run, so that its key can be used again"))
+		a.workflowSteer("free", "Delete a finished run and the key's past runs, so that the key can be used again"))
 }
 
 // workflows calls the methods that every service of workflows has.
 type workflows struct {
 	api     *base.APIClient
 	service string
+
+	execution string // of the one run that is meant; empty for the key's present run
+	keepsPast bool   // the node's release knows past runs
 }
 
 // withWorkflows is a RunE for the arguments SERVICE and perhaps KEY.
 func (a *app) withWorkflows(run func(ctx context.Context, w workflows, key string) error) func(*cobra.Command, []string) error {
-	return a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		api, err := a.API()
+		if err != nil {
+			return err
+		}
 		if slices.Contains(args, "") {
 			return base.Usagef("ringcore workflow list SERVICE shows the keys of its runs", "an argument is empty")
 		}
 		var described admin.ServiceAPI
-		if err := api.Get(ctx, "/v1/services/"+base.Segment(args[0]), nil, &described); err != nil {
+		if err := api.Get(cmd.Context(), "/v1/services/"+base.Segment(args[0]), nil, &described); err != nil {
 			return err
 		}
 		if described.Find("workflow.list", "coverage") == nil {
@@ -78,16 +91,26 @@ func (a *app) withWorkflows(run func(ctx context.Context, w workflows, key strin
 		if len(args) > 1 {
 			key = args[1]
 		}
-		return run(ctx, workflows{api, args[0]}, key)
-	})
+		w := workflows{api: api, service: args[0], keepsPast: described.Find(runcalls.PastQuery) != nil}
+		w.execution, err = executionOf(cmd, key, &described)
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), w, key)
+	}
 }
 
 func (w workflows) request(method, verb, key string) base.Request {
-	path := "/v1/services/" + base.Segment(w.service) + "/workflow." + verb
-	if key != "" {
-		path += "/" + base.Segment(key)
+	r := base.Request{Method: method, Path: "/v1/services/" + base.Segment(w.service) + "/workflow." + verb}
+	r.Query = url.Values{"timeout": {w.api.Share()}}
+	if w.execution != "" {
+		r.Path += runcalls.OnlySuffix
+		r.Body = w.body([]byte("{}"))
 	}
-	return base.Request{Method: method, Path: path, Query: url.Values{"timeout": {w.api.Share()}}}
+	if key != "" {
+		r.Path += "/" + base.Segment(key)
+	}
+	return r
 }
 
 // read decodes the reply to r into v, and returns it whole, for -o json.
@@ -177,13 +200,7 @@ func (a *app) printRuns(runs []listedRun) error {
 }
 
 func (a *app) workflowShow() *cobra.Command {
-	return base.Command("show SERVICE KEY", "Show a run with its arguments, steps, results and errors", a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
-		run, reply, err := w.status(ctx, key)
-		if err != nil {
-			return err
-		}
-		return a.Print(reply, func() error { return a.printRun(&run, a.stepDetails(ctx, w, key, &run)) })
-	}))
+	return base.Command("show SERVICE KEY", "Show a run with its arguments, steps, results and errors, and the key's past runs", a.withWorkflows(a.showRun))
 }
 
 // stepDetails returns the results of steps and the last errors of open tasks, by the steps' indexes.
@@ -253,6 +270,7 @@ func stepOfTask(name string) (index int, ok bool) {
 
 func (a *app) printRun(run *runStatus, details map[int]string) error {
 	fmt.Fprintf(a.Out, "workflow  %s\nstate     %s\n", run.Workflow, run.stateText())
+	a.printIdentity(run)
 	fmt.Fprintf(a.Out, "started   %s\ntime      %v\n", base.LocalTime(run.Started), lasted(run.Started, run.Ended))
 	if run.Args != nil {
 		fmt.Fprintf(a.Out, "arguments %s\n", run.Args)
@@ -289,20 +307,22 @@ func (a *app) printRun(run *runStatus, details map[int]string) error {
 
 // workflowSteer is a command for one run. It prints the state that the run then has.
 func (a *app) workflowSteer(verb, short string) *cobra.Command {
-	return base.Command(verb+" SERVICE KEY", short, a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
+	return forOneRun(base.Command(verb+" SERVICE KEY", short, a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
 		if _, _, err := w.api.Do(ctx, w.request(http.MethodPost, verb, key)); err != nil {
 			return err
 		}
 		run, reply, err := w.status(ctx, key)
-		if base.IsProblem(err, wire.NotFound) {
+		switch isGone := base.IsProblem(err, wire.NotFound); {
+		case isGone && w.execution != "":
+			return a.Done("the run is gone", struct{}{})
+		case isGone:
 			return a.Done("the key has no run now, and no signals", struct{}{})
-		}
-		if err != nil {
+		case err != nil:
 			a.Note("the %s is stored, but the state of the run could not be read", verb)
 			return err
 		}
 		return a.Done("the run's state is "+run.stateText(), reply)
-	}))
+	})))
 }
 
 func (r *runStatus) stateText() string {

@@ -82,10 +82,11 @@ func (w workflows) retry(ctx context.Context, key string, options retryOptions) 
 		verb = "retry-plan"
 	}
 	r := w.request(http.MethodPost, verb, key)
-	r.Body, err = json.Marshal(options)
+	args, err := json.Marshal(options)
 	if err != nil {
 		return outcome, err
 	}
+	r.Body = w.body(args)
 	_, err = w.read(ctx, r, &outcome)
 	return outcome, err
 }
