@@ -66,8 +66,7 @@ const (
 	StoredSignals
 	OverdueTimer
 	stopsOnCancel // stands for Header.StopOnCancel, whose JSON would cost each turn
-
-	Named Extras = 1 << 6 // Begin has given out its execution, so it may have to stay as a past run
+	Named         // Begin has given out its execution, so it may have to stay as a past run
 
 	allExtras = originApart | stepsApart | LongValues | StoredSignals | OverdueTimer | Named
 )
