@@ -32,6 +32,7 @@ type (
 	}
 	sentEvent struct {
 		Kind, Key string
+		Execution string          `json:",omitempty"`
 		Args      json.RawMessage `json:",omitempty"` // of a repeated message, whose method is Kind
 	}
 )
@@ -81,6 +82,12 @@ func onSendEvent(tx *ringcore.Tx, e sentEvent) (none, error) {
 		return none{}, command.Send(tx, e.Key, request)
 	case "cancel":
 		return none{}, witness.CancelCommand().Send(tx, e.Key, none{})
+	case "begin":
+		return none{}, witness.BeginCommand().Send(tx, e.Key, numberedArgs{Number: 9})
+	case "named signal":
+		return none{}, number.Only(e.Execution).Command().Send(tx, e.Key, 1)
+	case "named cancel":
+		return none{}, witness.Only(e.Execution).CancelCommand().Send(tx, e.Key, none{})
 	}
 	return none{}, typed.Command[json.RawMessage, none]{Service: "flows", Name: e.Kind}.Send(tx, e.Key, e.Args)
 }
@@ -103,15 +110,8 @@ var (
 // eventTable has what the runs of the key see of an event, for each state and then each timing. Run 9 is the one that the event
 // starts. Afterwards, a key without an open run gets run 3, which sees what has waited for it.
 var eventTable = map[string]map[string][]string{
-	"start": {
-		"no run":    {"9 starts", "9 starts", "9 starts"},
-		"open":      {"parked", "parked", "parked"},
-		"stopping":  {"parked", "parked", "parked"},
-		"restarted": {"parked", "parked", "parked"},
-		"ended":     {"parked", "9 starts", "9 starts"},
-		"run again": {"parked", "parked", "parked"},
-		"purged":    {"9 starts", "9 starts", "9 starts"},
-	},
+	"start": startTable,
+	"begin": startTable,
 	"signal": {
 		"no run":    {"dropped", "dropped", "3 reads, 3 reads"},
 		"open":      {"1 reads", "1 reads", "1 reads, 1 reads"},
@@ -139,6 +139,25 @@ var eventTable = map[string]map[string][]string{
 		"run again": {"nothing", "nothing", "2 is cancelled, 2 is cancelled"},
 		"purged":    {"nothing", "nothing", "nothing"},
 	},
+	// An early event names run 0, which run 1 replaces. The others name run 1.
+	"named signal": {
+		"no run":    {"dropped", "dropped", "dropped"},
+		"open":      {"dropped", "1 reads", "1 reads, 1 reads"},
+		"stopping":  {"dropped", "1 reads", "1 reads, 1 reads"},
+		"restarted": {"dropped", "1 reads", "1 reads, 1 reads"},
+		"ended":     {"dropped", "dropped", "dropped"},
+		"run again": {"dropped", "dropped", "dropped"},
+		"purged":    {"dropped", "dropped", "dropped"},
+	},
+	"named cancel": {
+		"no run":    {"nothing", "nothing", "nothing"},
+		"open":      {"nothing", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
+		"stopping":  {"nothing", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
+		"restarted": {"nothing", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
+		"ended":     {"nothing", "nothing", "nothing"},
+		"run again": {"nothing", "nothing", "nothing"},
+		"purged":    {"nothing", "nothing", "nothing"},
+	},
 	// An early result is that of the child of run 0, which run 1 replaces. The others are that of run 1's child.
 	"result": {
 		"no run":    {"nothing", "nothing", "nothing"},
@@ -162,16 +181,28 @@ var eventTable = map[string]map[string][]string{
 	},
 }
 
+var startTable = map[string][]string{
+	"no run":    {"9 starts", "9 starts", "9 starts"},
+	"open":      {"parked", "parked", "parked"},
+	"stopping":  {"parked", "parked", "parked"},
+	"restarted": {"parked", "parked", "parked"},
+	"ended":     {"parked", "9 starts", "9 starts"},
+	"run again": {"parked", "parked", "parked"},
+	"purged":    {"9 starts", "9 starts", "9 starts"},
+}
+
 // eventMethods are the methods by which the events arrive.
 var eventMethods = map[string]string{
 	"start": "numbered", "signal": "number", "send or start": "numbered.send-or-start", "cancel": "numbered.cancel",
 	"result": "workflow.answer", "parent's cancel": "workflow.cancel-child",
+	"begin": "numbered.begin", "named signal": "number.only", "named cancel": "numbered.cancel.only",
 }
 
 type cell struct {
 	story
 	event, state, timing string
 	key, want            string
+	execution            string // of the run that a named event is for
 }
 
 func (c *cell) startRun(n int) error {
@@ -185,7 +216,19 @@ func (c *cell) startFirstRun() {
 		c.start(c.key+" parent", 1)
 		return
 	}
+	if c.isNamed() {
+		c.beginRun(1)
+		return
+	}
 	must(c.t, c.startRun(1))
+}
+
+func (c *cell) isNamed() bool { return strings.HasPrefix(c.event, "named") }
+
+func (c *cell) beginRun(n int) {
+	begun, err := witness.Begin(c.t.Context(), c.Node(0), c.key, numberedArgs{Number: n})
+	must(c.t, err)
+	c.execution = begun.Execution
 }
 
 func (c *cell) send() {
@@ -201,7 +244,11 @@ func (c *cell) send() {
 		}
 		c.cancel(c.key+" parent", nil)
 	default:
-		_, err := sendEvent.Do(c.t.Context(), c.Node(0), "sender", sentEvent{Kind: c.event, Key: c.key})
+		if c.isNamed() && early {
+			c.beginRun(0)
+			defer c.order("end")
+		}
+		_, err := sendEvent.Do(c.t.Context(), c.Node(0), "sender", sentEvent{Kind: c.event, Key: c.key, Execution: c.execution})
 		must(c.t, err)
 	}
 }
@@ -238,7 +285,7 @@ func (c *cell) outcome() string {
 		return strings.Join(seen, ", ")
 	case len(c.calls(admin.DeferredQuery{Key: c.key, Parked: true, Limit: 1000}).Calls) > 0:
 		return "parked"
-	case c.event == "signal" && strings.Contains(strings.Join(c.Warnings(), "\n"), "was dropped"):
+	case strings.HasSuffix(c.event, "signal") && strings.Contains(strings.Join(c.Warnings(), "\n"), "was dropped"):
 		return "dropped"
 	}
 	return "nothing"

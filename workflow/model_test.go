@@ -63,6 +63,8 @@ const (
 	opRemoteEach                 // a batch of two of those
 	opCancelRemote               // one that never ends by itself
 	opOnce                       // a task with AtMostOnce, on a worker or on the nodes
+	opNamed                      // begins two runs under one key, and sends events to the first while the second is open
+	opKillAndBegin               // kills a run that may be out of tries, and begins the next
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled
@@ -274,6 +276,10 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		return op.runNumbered(w, childKey(w.Key(), i))
 	case opRemote, opRemoteEach, opCancelRemote, opOnce:
 		return op.runOnWorker(w, i)
+	case opNamed:
+		return op.runNamed(w, childKey(w.Key(), i)+" named")
+	case opKillAndBegin:
+		return op.killAndBegin(w, childKey(w.Key(), i)+" killed")
 	case opWait:
 		if op.N > 0 {
 			w.Undo(func() error { return w.After(time.Duration(op.N) * time.Second).Err() })
@@ -395,7 +401,7 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			n = 2 * op.N
 		case opLoop:
 			n = (op.N - 1) / roundsPerJournal
-		case opInternal, opTimeout, opSendOrStart, opLateSignal:
+		case opNamed, opKillAndBegin, opInternal, opTimeout, opSendOrStart, opLateSignal:
 			n = op.N
 		case opEach:
 			n = 0

@@ -104,8 +104,10 @@ func rerunAmidLateEvents(s story, r *rand.Rand, trials []*trial) {
 		switch r.IntN(4) {
 		case 0:
 			s.do(interpret.Free, x.key)
+			x.first.err = ringcore.ErrNotFound
 		case 1:
 			s.purge(x.key)
+			x.first.err = ringcore.ErrNotFound
 			x.updated = slices.DeleteFunc(x.updated, func(key string) bool { return key == x.key })
 		}
 	}

@@ -26,6 +26,7 @@ type trial struct {
 	err     error
 
 	byMessage bool // its cancel and its rerun come from a handler
+	first     firstRun
 }
 
 func newTrial(key string, p program) *trial {
@@ -38,6 +39,9 @@ func startTrial(t *testing.T, c *ringcoretest.Cluster, r *rand.Rand, index int, 
 	x := newTrial(fmt.Sprint("run", index), p.numbered(1))
 	x.byMessage = r.IntN(2) == 0
 	ringcoretest.Eventually(t, "the run starts", func() error {
+		if index%3 > 0 {
+			return x.begin(t, c)
+		}
 		_, err := interpret.Command().Once("start").Do(t.Context(), c.Node(0), x.key, x.program)
 		return err
 	})
@@ -150,6 +154,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		methods := append(drawEarlier(seed, declared, current, other), declared.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
 		methods = append(methods, drawLongParts(seed, fleet, declared.Resident)...)
 		methods = append(methods, numberedParts(declared.Resident)...)
+		methods = append(methods, namedParts(declared.Resident)...)
 		methods = append(methods, fleet.parts()...)
 		cfg := drawLimits(testenv.NewRand(seed, "limits"), fleet, methods...)
 		if seed%4 == 1 {
@@ -207,12 +212,15 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		for _, x := range again {
 			x.signal(t, c, x.signals)
 			x.check(t, c)
+			x.checkFirstRun(t, c)
 		}
 		wantNoStrandedRuns(t, c)
+		wantPastRunsOfPrograms(t, c)
 		// The faults last long enough to make a timer late, and the node is right to say so.
 		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
 		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
 		warnings = slices.DeleteFunc(warnings, isOfLateTicket)
+		warnings = slices.DeleteFunc(warnings, isOfNamedTicket)
 		warnings = slices.DeleteFunc(warnings, isOfBatchWithLostWorker)
 		for _, x := range again {
 			warnings = slices.DeleteFunc(warnings, x.isWarnedOfLateSignal)
