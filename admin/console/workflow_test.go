@@ -74,6 +74,37 @@ func TestConsoleWorkflowShowsArgumentsAndParents(t *testing.T) {
 	p.has(`[aria-label="Summary"]`, "Berlin")
 }
 
+func TestConsoleWorkflowListsPastRuns(t *testing.T) {
+	needBrowser(t)
+	t.Parallel()
+	quote := workflow.Workflow[int, int]{Service: "quotes", Name: "quote", Rerun: true}
+	quotes := workflow.Service("quotes", quote.By(func(_ *workflow.Run, cents int) (int, error) {
+		if cents == 0 {
+			return 0, typed.NewError("sold_out", 409)
+		}
+		return cents, nil
+	}))
+	n := openNode(t, ringcore.Config{Name: "n1", Partitions: 8, WithoutKV: true, Services: []ringcore.Service{quotes}})
+	var executions []string
+	for _, cents := range []int{4711, 0, 5} {
+		begun, err := quote.Begin(t.Context(), n, "a", cents)
+		if err != nil {
+			t.Fatal(err)
+		}
+		executions = append(executions, begun.Execution)
+	}
+	const past, summary = `[aria-label="Past runs"] tbody tr`, `[aria-label="Summary"]`
+	p := openBrowser(t).open(t, url(n)+"#/run?service=quotes&key=a")
+	p.has(summary, executions[2])
+	p.count(past, 2)
+	p.has(past, "sold_out")
+	p.accessible("past runs")
+	p.click(find("a", executions[0]))
+	p.has(summary, "4711")
+	p.has("main", "Another run has replaced this one")
+	p.until("no button acts on the present run", `!document.body.innerText.includes("Free the key")`)
+}
+
 // TestConsoleWorkflow lists runs, watches one take its steps, cancels it, kills another, and repairs those of an outage.
 func TestConsoleWorkflow(t *testing.T) {
 	needBrowser(t)

@@ -1,6 +1,6 @@
 // One run of a workflow, as a timeline of its steps.
 
-import { post } from "../api.js";
+import { post, query } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, dateTime, dueTime, plural } from "../format.js";
@@ -15,6 +15,7 @@ const maxItems = 5; // of the running items of a batch: those that were due firs
 
 const serviceOf = (app) => app.params.get("service") ?? "";
 const keyOf = (app) => app.params.get("key") ?? "";
+const executionOf = (app) => app.params.get("execution"); // set on the page of a past run
 const inUndo = (run) => !run.ended && (run.steps?.at(-1)?.undoes || run.reason?.startsWith("Undo function"));
 
 const methodPath = (app, verb) => pathOf(serviceOf(app), "workflow." + verb, keyOf(app));
@@ -33,6 +34,22 @@ function argumentsSource(app) {
   const isOffered = app.source.data("api")?.methods.some((m) => m.name === "workflow.arguments");
   return hasTasks && isOffered && { name: "arguments", path: methodPath(app, "arguments"), every: 3000, scans: true };
 }
+
+/** runSource is the document of the key's present run, or of the one that the page names. */
+function runSource(app) {
+  const execution = executionOf(app);
+  const path = execution ? methodPath(app, "status.only") + query({ args: JSON.stringify({ execution }) }) : methodPath(app, "status");
+  return { name: "run", path, every: 1000 };
+}
+
+/** pastSource is the document of the runs that others have replaced. A node of release 9 has none. */
+function pastSource(app) {
+  const isOffered = app.source.data("api")?.methods.some((m) => m.name === "workflow.past");
+  return isOffered && { name: "past", path: methodPath(app, "past"), every: 3000 };
+}
+
+/** maySteer is false on the page of a named run, since the buttons act on whichever run the key has. */
+const maySteer = (app) => !executionOf(app) && mayUse(app, "write", serviceOf(app));
 
 /** stepIndex is the lower 32 bits of the number in a task's name. */
 const stepIndex = (call) => Number(BigInt.asUintN(32, BigInt(call.name.split(".").at(-1))));
@@ -69,20 +86,21 @@ export default {
 
   tools(app) {
     const run = app.source.data("run");
-    return run && mayUse(app, "write", serviceOf(app)) && [
+    return run && maySteer(app) && [
       !run.ended && stepsOf(app, run).some((s) => isRetrying(s) || s.waits_for) && steerOne(app, serviceOf(app), "wake", keyOf(app)),
       verbs.retry.fits(run) && steerOne(app, serviceOf(app), "retry", keyOf(app)),
       inUndo(run) && steer(app, "Skip an Undo", "It gives up the Undo function that it is in, and runs the others. That compensation is left to you.", "skip-undo", "Skip an Undo of"),
       verbs.cancel.fits(run) && steerOne(app, serviceOf(app), "cancel", keyOf(app)),
       !run.ended && steer(app, "Kill", "It ends at once. No more of its code runs, so nothing is undone."),
-      run.ended && steer(app, "Free the key", "The run and its result are removed for good, and the key can start another.", "free", "Remove"),
+      run.ended && steer(app, "Free the key", "The run, its result and the key's past runs are removed for good, and the key can start another.", "free", "Remove"),
     ];
   },
 
   needs(app) {
     const service = encodeURIComponent(serviceOf(app));
     return [
-      { name: "run", path: methodPath(app, "status"), every: 1000 },
+      runSource(app),
+      pastSource(app),
       { name: "activity", path: `/v1/activity/${service}`, every: 2000 },
       triesSource(app),
       argumentsSource(app),
@@ -91,15 +109,17 @@ export default {
     ];
   },
 
-  view: (app) => loaded(app, "run", "The run", (run) => [
+  view: (app) => [loaded(app, "run", "The run", (run) => [
+    run.replaced && notice("info", "Another run has replaced this one, so its arguments and steps are gone. ",
+      h("a", { href: link("run", { service: serviceOf(app), key: keyOf(app) }) }, "Open the key's present run")),
     run.state === "failed" && notice("bad", "The run has failed: ", run.problem?.detail),
     run.state === "held" && notice("bad", `The run is held: ${run.reason}. It goes on under a release that fits it, or by a retry if a step has failed.`),
     !run.ended && retryingNotice(stepsOf(app, run).find(isRetrying)),
     app.source.data("activity")?.pause && paused(app.source.data("activity").pause),
     h("div", { key: "top", class: "run-top" },
-      summary(app, run), !run.ended && mayUse(app, "write", serviceOf(app)) && signalForm(app, serviceOf(app), keyOf(app), run)),
-    parkedOfKey.view(app, serviceOf(app)), timeline(app, run), earlierErrors(run),
-  ]),
+      summary(app, run), !run.ended && maySteer(app) && signalForm(app, serviceOf(app), keyOf(app), run)),
+    parkedOfKey.view(app, serviceOf(app)), !run.replaced && timeline(app, run), earlierErrors(run),
+  ]), pastRuns(app)],
 };
 
 const retryingNotice = (s) => s && notice("warn", "The step ", h("code", null, s.name), " has failed, and is tried again by itself: ", (s.batch ?? s).last_error);
@@ -128,6 +148,7 @@ function summary(app, run) {
   return card("Summary", h("a", { href: link("service", { name, key: keyOf(app) }) }, "Look at its key"), pairs([
     ["Service", h("a", { href: link("runs", { service: name }) }, name)],
     ["Workflow", h("a", { href: link("runs", { service: name, workflow: run.workflow }) }, run.workflow)],
+    run.execution && ["Execution", h("code", null, run.execution)],
     run.parents && ["Parent", h("span", { class: "tags" }, run.parents.map((p) => h("a", { class: "mono", href: link("run", p) }, p.key)))],
     ["State", runState({ ...run, retrying: !run.ended && stepsOf(app, run).some(isRetrying) })],
     ["Started", dueTime(run.started)], run.ended && ["Ended", dueTime(run.ended)], ["Time", lasted(run.started, run.ended)],
@@ -154,6 +175,17 @@ function timeline(app, run) {
   };
   return card("Steps", first > 0 && button("Show " + plural(first, "earlier step"), () => app.go({ all: 1 }), "small"),
     steps.length === 0 ? empty("It has taken none.") : table("Steps", columns, steps.slice(first).map((s, i) => row(s, first + i)), { cards: true }));
+}
+
+function pastRuns(app) {
+  const runs = (pastSource(app) && app.source.data("past")) || [];
+  const columns = [{ title: "Execution" }, { title: "State" }, { title: "Started" }, { title: "Time", num: true }, { title: "Error" }];
+  const row = (run) => ({ key: run.execution, cells: [
+    h("a", { class: "mono", href: link("run", { service: serviceOf(app), key: keyOf(app), execution: run.execution }) }, run.execution),
+    runState(run), dueTime(run.started), lasted(run.started, run.ended),
+    run.problem ? h("span", { class: "call" }, h("code", null, run.problem.code), run.problem.detail) : "–",
+  ] });
+  return runs.length > 0 && card("Past runs", null, table("Past runs", columns, runs.map(row), { cards: true }));
 }
 
 function earlierErrors(run) {

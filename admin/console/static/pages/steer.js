@@ -26,7 +26,7 @@ export const verbs = {
   },
   free: {
     label: "Free", kind: "danger", fits: (run) => !!run.ended, outcome: () => "removed",
-    effect: "A run and its result are removed for good, and its key can start another.",
+    effect: "A run, its result and the past runs of its key are removed for good, and its key can start another.",
   },
 };
 
