@@ -15,7 +15,7 @@
 //	}
 //
 // A [Workflow] declares a workflow, and [Service] registers it with its function, tasks and signals. A run is one
-// execution of a workflow, under a key that you choose (a workflow ID). The function uses its [Run] to take steps,
+// instance of a workflow, under a key that you choose (a workflow ID). The function uses its [Run] to take steps,
 // which are operations whose outcomes Ringcore records:
 //
 //   - [Do] runs a task (an activity), such as a call to another system.
@@ -28,6 +28,9 @@
 //
 // By default a task fails after ten tries. If a task must happen, declare it with Retry: typed.Retry{For:
 // typed.Forever}. Its step is then tried for as long as the other system is down.
+//
+// [Workflow.Begin] starts a run, and returns its ID, the execution. [Workflow.Only] and [Signal.Only] take that, so that a
+// result, a cancel or a signal applies to this run and to no other run of the key.
 //
 // [Each] runs a task for each item of a list, as one step. A [Schedule] starts runs at fixed times.
 // [SendOrStart] signals a run, and starts it if none is open. Workflow.Timeout cancels a run that takes too long.

@@ -88,6 +88,6 @@ var Features = []Feature{
 
 	{10, "worker-timeout", 1, Stored, "let the tries that have begun with a WorkerTimeout finish"},
 	{10, "leader-calls", 1, Harmless, "expect the calls of Internal commands by WhileLeading to fail"},
-	{10, "workflow-executions", 1, Stored, "let the messages and timers that name an execution run, and let the runs with StopOnCancel " +
-		"finish their compensation. Expect Begin and Only to fail, and past runs to be unreadable"},
+	{10, "workflow-executions", 1, Stored, "let the messages and timers of Begin and Only run, and let the cancelled runs with StopOnCancel " +
+		"end. Expect Begin and Only to fail, and past runs to be unreadable"},
 }
