@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -20,6 +21,7 @@ import (
 type orders struct {
 	*trial
 	checkouts, signals ledger
+	executions         sync.Map // of the checkouts whose start was acknowledged, by their numbers
 }
 
 const (
@@ -155,7 +157,7 @@ func (o *orders) start() {
 	o.every(2*time.Second, func() {
 		o.checkouts.place(0, func(number int) error {
 			return o.call(func(ctx context.Context, on *node.Node) error {
-				return checkout.Start(ctx, on, checkoutKey(number), purchase{number, o.key()})
+				return o.beginCheckout(ctx, on, purchase{number, o.key()})
 			})
 		})
 	})
@@ -170,6 +172,18 @@ func (o *orders) start() {
 			})
 		}
 	})
+}
+
+// beginCheckout names its run, except during an upgrade.
+func (o *orders) beginCheckout(ctx context.Context, on *node.Node, p purchase) error {
+	begun, err := checkout.Begin(ctx, on, checkoutKey(p.Number), p)
+	switch {
+	case errors.Is(err, ringcore.ErrNotSupported):
+		return checkout.Start(ctx, on, checkoutKey(p.Number), p)
+	case err == nil:
+		o.executions.Store(p.Number, begun.Execution)
+	}
+	return err
 }
 
 func (o *orders) judge() []complaint {
@@ -204,9 +218,13 @@ func (o *orders) judge() []complaint {
 }
 
 func (o *orders) judgeResult(p purchase, cs *complaints) {
+	run := checkout
+	if execution, known := o.executions.Load(p.Number); known {
+		run = checkout.Only(execution.(string))
+	}
 	err := o.await(func() error {
 		return o.call(func(ctx context.Context, on *node.Node) error {
-			receipt, err := checkout.Result(ctx, on, checkoutKey(p.Number))
+			receipt, err := run.Result(ctx, on, checkoutKey(p.Number))
 			if p.isDeclined() && errors.Is(err, errNoCash) || !p.isDeclined() && err == nil && receipt == -p.Number {
 				return nil
 			}
