@@ -254,8 +254,8 @@ groups:
         expr: sum by (job, service) (label_replace(ringcore_service_warnings{kind="run_overdue"}, "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Service {{ $labels.service }} has runs that should have ended by now"
-          description: ringcore workflow list marks them, and ringcore workflow show says what one waits for.
+          summary: "Service {{ $labels.service }} has runs that have timed out, or should have ended by now"
+          description: ringcore cluster status names one. ringcore workflow list marks them all, and ringcore workflow show says what one has waited for.
       - alert: RingcorePartitionOverloaded
         expr: max by (job, subject) (max_over_time(ringcore_findings{kind="overloaded"}[1m])) > 0
         for: 2m

@@ -68,6 +68,9 @@ func (t *turn) withdraw() error {
 	if t.Header.State == record.Completed || t.Header.Withdrawn {
 		return nil
 	}
+	if t.Header.MayNeedChildren() {
+		t.disownChildren(t.Store.LoadSteps())
+	}
 	t.Header.Withdraw()
 	t.retrier().warnFormerParents()
 	return t.Store.Save()

@@ -61,12 +61,16 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	if answered.Kind == record.ChildStep && answered.Progress == record.StepCanceling && a.Problem == nil {
 		t.Header.Course.NoteLateChild(at.Index)
 	}
+	wasOpen := answered.Progress == record.StepOpen
 	answered.CountTries(t.Tasks().FailedTries(), a.Problem)
 	t.Store.SettleAt(answered, t.Header.NextTime(tx), a.Value, a.Problem)
 	tx.UseReserve()
 	t.Header.Gathering.Count(answered)
 	if !slices.Contains(t.Header.Waiting, at.Index) && !t.Header.Gathering.Postponed {
 		t.warnIfUnnoticed(answered)
+		if wasOpen && t.Header.State.Ended() {
+			t.disownLateChild(answered)
+		}
 		return none{}, t.Store.Save()
 	}
 	t.Store.BytesWritten += len(a.Value)

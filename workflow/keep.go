@@ -57,6 +57,9 @@ func (t *turn) planRemoval(keep time.Duration) {
 
 // neededByParent reports whether the run is a child that a retry of its parent may come back to.
 func (t *turn) neededByParent() bool {
+	if t.Header.Disowned {
+		return false
+	}
 	if t.Header.Child && t.Header.State == record.Failed && t.Store.FailedUnexpectedly() { // its parent runs out of tries
 		return true
 	}
@@ -104,6 +107,9 @@ func (t *turn) keepLonger() {
 func (t *turn) forget() {
 	if t.Header.Exhausted {
 		t.warnOfUnreadSignals()
+	}
+	if t.Header.MayNeedChildren() || t.Header.Closing {
+		t.disownChildren(t.Store.LoadSteps())
 	}
 	t.Tx.UnmarkRun()
 	t.Store.Remove()

@@ -221,6 +221,11 @@ func isOfLateTicket(warning string) bool {
 	return strings.Contains(warning, ` late"`) && strings.Contains(warning, `signal "ticket"`)
 }
 
+// isOfIntendedTimeout reports whether a warning is about a run that exists to time out.
+func isOfIntendedTimeout(warning string) bool {
+	return strings.Contains(warning, "a run of expiring has timed out")
+}
+
 // wantNoStrandedRuns checks that no run has read another's event, and that none waits for a child that is gone or has ended.
 func wantNoStrandedRuns(t *testing.T, c *ringcoretest.Cluster) {
 	if misread, _ := notes.Do(t.Context(), c.Node(0), misreadKey, none{}); len(misread) > 0 {

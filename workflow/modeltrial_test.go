@@ -221,6 +221,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
 		warnings = slices.DeleteFunc(warnings, isOfLateTicket)
 		warnings = slices.DeleteFunc(warnings, isOfNamedTicket)
+		warnings = slices.DeleteFunc(warnings, isOfIntendedTimeout)
 		warnings = slices.DeleteFunc(warnings, isOfBatchWithLostWorker)
 		for _, x := range again {
 			warnings = slices.DeleteFunc(warnings, x.isWarnedOfLateSignal)

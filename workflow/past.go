@@ -22,7 +22,7 @@ func (t *turn) keepAsPast() {
 		return
 	}
 	if until := t.keptUntil(); !t.Tx.Passed(until) {
-		t.Store.KeepAsPast(until)
+		t.Store.KeepAsPast(until, describeTimeout(t.Run, t.Tx.Key()))
 	}
 }
 
@@ -61,6 +61,7 @@ func (sc scope) listPast(tx *ringcore.Tx, execution string) []Status {
 func statusOfPast(tx *ringcore.Tx, run *record.PastRun) Status {
 	status := statusOf(&run.Header)
 	status.Execution = run.Execution
+	status.Reason = run.Reason
 	status.Problem = run.Ending.ProblemFor(tx.Caller())
 	if tx.Caller() != "" { // as in turn.status
 		status.Reason = ""

@@ -34,16 +34,42 @@ func (t *turn) setTimeoutTimer(at time.Time) {
 	t.Tx.Fail(timer.At(t.Tx, timer.Name, at, none{}))
 }
 
+// awaitsFirstCall reports whether the run is a successor whose function has yet to be called.
+//
+// Its Timeout counts from that call, which a full disk or a missing service can delay for longer than the Timeout. The run
+// would else time out before it could read the signal that has started it, and that signal starts no further run.
+func (t *turn) awaitsFirstCall() bool {
+	h := t.Header
+	if len(h.Waiting) > 0 || h.State != record.Running || h.WasCanceled() || h.Retries > 0 {
+		return false
+	}
+	return t.Store.LoadStep(0) == nil && t.Store.LoadOrigin().Latest == nil
+}
+
 func (s *service) onTimeout(tx *ringcore.Tx, _ none) (none, error) {
 	t := s.openCaughtUp(tx) // which times out a run that is late
-	if t != nil && t.Header.Deadline != 0 && !tx.Passed(record.TimeOf(t.Header.Deadline)) {
-		t.setTimeoutTimer(record.TimeOf(t.Header.Deadline))
+	if t == nil || t.Header.Deadline == 0 {
+		return none{}, tx.Err()
 	}
-	return none{}, tx.Err()
+	deadline := record.TimeOf(t.Header.Deadline)
+	if !tx.Passed(deadline) {
+		t.setTimeoutTimer(deadline)
+		return none{}, tx.Err()
+	}
+	tx.UseReserve()
+	if !t.Header.Overdue { // else its reminders have begun
+		t.setOverdueTimer(max(deadline.Add(overdueReminder).Sub(tx.Now()), 0))
+	}
+	return none{}, t.Store.Save()
 }
 
 // timeOut cancels a run that is late. One that compensates already is left to finish.
 func (t *turn) timeOut() error {
+	if t.awaitsFirstCall() {
+		if err := t.advance(); err != nil || !t.Header.IsLate(t.Tx) { // it stays late if a deploy has removed the Timeout
+			return err
+		}
+	}
 	if t.Header.NeedsNoCancel() {
 		return nil
 	}
@@ -53,6 +79,7 @@ func (t *turn) timeOut() error {
 		return nil
 	}
 	t.Header.RequestTimeout(t.Tx)
+	t.warnOfTimeout()
 	return t.advance()
 }
 

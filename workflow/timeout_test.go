@@ -3,6 +3,7 @@ package workflow_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,7 +50,7 @@ func TestTimeoutCancelsOnlyItsOwnRun(t *testing.T) {
 			must(t, matches(workflow.ErrTimeout, want))
 		}
 		s.wantNotes("job", 1, 1, -1)
-		s.wantConflict(job.Retry, "job", "canceled")
+		s.wantConflict(job.Retry, "job", "it has timed out")
 
 		s.do(job.RetryAfresh, "job")
 		s.Skip(2 * time.Hour)
@@ -57,7 +58,7 @@ func TestTimeoutCancelsOnlyItsOwnRun(t *testing.T) {
 		if _, err := job.Result(t.Context(), s.Node(0), "job"); errors.Is(err, workflow.ErrTimeout) {
 			t.Errorf("a cancel has ended the run with %v", err)
 		}
-		s.wantQuiet()
+		s.wantOnlyATimeout()
 	}, timed.By(booksAndReads))
 }
 
@@ -99,7 +100,8 @@ func TestTimeoutMeetsEachKindOfFunction(t *testing.T) {
 				s.startJob(0, nil)
 				s.Skip(4 * time.Hour)
 				s.wantJob(0, c.want)
-				if warnings := s.Warnings(); len(warnings) > 0 {
+				isOverdue := func(w string) bool { return isOfTimeout(w) || strings.Contains(w, "has not ended after") }
+				if warnings := s.Warnings(); len(warnings) == 0 || len(slices.DeleteFunc(slices.Clone(warnings), isOverdue)) > 0 {
 					t.Errorf("warnings: %q", warnings)
 				}
 			}, timed.By(c.fn))
@@ -175,7 +177,7 @@ func TestDeadlineAndSuccessorOutlastAMoveOnAnEarlierResidentFunction(t *testing.
 				s.Skip(6 * time.Minute)
 				s.wantJob(7, nil)
 				s.wantNotes("job", -1)
-				s.wantQuiet()
+				s.wantOnlyATimeout()
 			}, resident.By(first))
 		})
 	}

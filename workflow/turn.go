@@ -64,6 +64,9 @@ func (t *turn) newReplay(o record.Origin, steps []*record.Step) *replay.Replay {
 
 // advance calls the function, and saves how far it has come.
 func (t *turn) advance() error {
+	if t.Header.Deadline != 0 && t.awaitsFirstCall() {
+		t.setDeadline()
+	}
 	if t.isResident() {
 		return t.advanceResident()
 	}
@@ -174,7 +177,9 @@ func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) 
 	t.review(r).warnOfMissedChild()
 	switch {
 	case replay.IsRestart(failure):
+		t.disownChildren(r.Steps)
 		t.restart(r.Origin, value)
+		return
 	case failure == nil:
 		t.end(record.Completed, value, nil)
 	case r.EndsByCancel(failure) && r.Exhausted == nil:
@@ -182,6 +187,9 @@ func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) 
 	default:
 		t.review(r).noteExhausted()
 		t.end(record.Failed, nil, failure)
+	}
+	if !t.Header.MayNeedChildren() {
+		t.disownChildren(r.Steps)
 	}
 }
 
@@ -236,8 +244,11 @@ func (t *turn) unmarkIfHeld() {
 // countEnd counts a run that has just ended in the metrics, by its outcome.
 func (t *turn) countEnd() {
 	outcome := string(t.Header.State)
-	if t.Header.Exhausted {
+	switch {
+	case t.Header.Exhausted:
 		outcome = "exhausted"
+	case t.Header.EndedByTimeout():
+		outcome = "timed_out"
 	}
 	t.Tx.CountRun(t.Header.Workflow, outcome)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +19,8 @@ import (
 )
 
 // orders is the workload of workflows. A checkout reserves, pays and ships, and every third is declined and undone. An inbox
-// is a run with a Timeout that works through the signals of its key, and is started by them.
+// is a run with a Timeout that works through the signals of its key, and is started by them. It ignores that timeout, which
+// must stop it all the same.
 type orders struct {
 	*trial
 	checkouts, signals ledger
@@ -29,6 +32,7 @@ const (
 
 	checkoutBound = 35 * time.Second
 	signalBound   = 35 * time.Second
+	inboxTimeout  = 10 * time.Second
 )
 
 type purchase struct {
@@ -47,7 +51,7 @@ type item struct {
 var (
 	checkout    = workflow.Workflow[purchase, int]{Service: string(ordersBook), Name: "checkout"}
 	shipment    = workflow.Workflow[purchase, none]{Service: string(ordersBook), Name: "shipment"}
-	inbox       = workflow.Workflow[none, none]{Service: string(ordersBook), Name: "inbox", Rerun: true, Timeout: 10 * time.Second}
+	inbox       = workflow.Workflow[none, none]{Service: string(ordersBook), Name: "inbox", Rerun: true, StopOnCancel: true, Timeout: inboxTimeout}
 	spareRun    = workflow.Workflow[disturbance.Fate, none]{Service: string(ordersBook), Name: "spare"}
 	arrived     = workflow.Signal[item]{Service: string(ordersBook), Name: "arrived"}
 	bookStep    = typed.Command[entry, none]{Service: string(ordersBook), Name: "book", Internal: true}
@@ -134,11 +138,11 @@ func onInbox(w *workflow.Run, _ none) (none, error) {
 			*entries = append(*entries, newEntry("signal", it.Number))
 			return none{}, nil
 		})
-		if err == nil && it.Takes > 0 {
-			err = w.After(it.Takes).Err()
-		}
 		if err != nil {
 			return none{}, err
+		}
+		if it.Takes > 0 && w.After(it.Takes).Err() != nil { // the cancel lasts, so this step must not begin
+			workflow.Call(w, bookStep, w.Key(), entry{What: "step after a timeout", Number: it.Number})
 		}
 	}
 }
@@ -201,8 +205,13 @@ func (o *orders) judge() []complaint {
 
 	reservations := make(map[int]int)
 	for _, e := range entries {
-		if e.What == "reservation" {
+		switch e.What {
+		case "reservation":
 			reservations[e.Number]++
+		case "step after a timeout":
+			if o.cancelsLast() {
+				cs.add(isWrong, "the inbox with signal %d has begun a step after its timeout", e.Number)
+			}
 		}
 	}
 	for number, order := range o.checkouts.orders {
@@ -215,6 +224,11 @@ func (o *orders) judge() []complaint {
 		o.judgeResult(purchase{Number: number}, &cs)
 	}
 	return cs.list()
+}
+
+// cancelsLast is false if the cell has run a release of Ringcore without StopOnCancel.
+func (o *orders) cancelsLast() bool {
+	return !slices.ContainsFunc(o.moves, func(m move) bool { return strings.HasSuffix(m.row.Name, " of Ringcore") })
 }
 
 func (o *orders) judgeResult(p purchase, cs *complaints) {

@@ -26,6 +26,7 @@ type runStatus struct {
 	Workflow, State, Reason string
 	Started, Ended          time.Time
 	Overdue, Exhausted      bool
+	TimedOut                bool `json:"timed_out"`
 	Cancels, Retries        int
 	Unread                  map[string]int
 	Problem                 *cause
@@ -212,7 +213,7 @@ func (a *app) stepDetails(ctx context.Context, w workflows, key string, run *run
 		}
 	}
 	for i := range run.Steps {
-		if s := &run.Steps[i]; s.Error == "" && s.LastError != "" {
+		if s := &run.Steps[i]; (s.Error == "" || s.Canceled) && s.LastError != "" {
 			details[i] += fmt.Sprintf("; tries: %d, last error: %s", s.Tries, s.LastError)
 		}
 	}
@@ -333,7 +334,9 @@ func (r *runStatus) stateText() string {
 	if r.Overdue && r.Ended.IsZero() {
 		text += ", overdue"
 	}
-	if r.Cancels > 0 && r.State != "canceled" {
+	if r.TimedOut {
+		text += ", timed out"
+	} else if r.Cancels > 0 && r.State != "canceled" {
 		text += ", cancel requested"
 	}
 	return text

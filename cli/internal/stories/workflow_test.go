@@ -1,6 +1,8 @@
 package stories
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
 
@@ -56,5 +59,27 @@ func TestWorkflowCommands(t *testing.T) {
 		s.exits(base.ExitUsage, "workflow list wallets", "has no workflows")
 		s.exits(base.ExitUsage, "workflow kill trips")
 		s.exits(base.ExitFailed, "workflow cancel trips bob", "no such run")
+	})
+}
+
+func TestTimeoutShowsAsOneInCommandsAndMetrics(t *testing.T) {
+	trip := workflow.Workflow[none, none]{Service: "trips", Name: "trip", StopOnCancel: true, Timeout: time.Minute}
+	book := typed.Task[none, none]{Service: "trips", Name: "book", Retry: typed.Retry{For: typed.Forever}}
+	trips := workflow.Service("trips",
+		trip.By(func(w *workflow.Run, _ none) (none, error) { return workflow.Do(w, book, none{}).Wait() }),
+		book.By(func(context.Context, typed.Run, none) (none, error) { return none{}, errors.New("the hotel is silent") }))
+	cfg := node.Config{Partitions: 8, Storage: "memory", Services: []ringcore.Service{trips}}
+	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		s := &site{Cluster: c, t: t, endpoint: c.Node(0).Info().HTTPAddr, cfg: cfg}
+		s.ok("call trips trip ann")
+		time.Sleep(trip.Timeout + time.Second)
+
+		const reason = "timed out at step 1 (task book), whose last error was: the hotel is silent"
+		s.ok("workflow list trips", "canceled, timed out", reason)
+		s.ok("workflow show trips ann", "canceled, timed out", reason, "last error: the hotel is silent")
+		s.exits(base.ExitRefused, "workflow retry trips ann", "it has timed out")
+		_, metrics := c.Request(c.Node(0), "GET", "/metrics", "")
+		c.Must(testcluster.Mentions(metrics, `ringcore_service_warnings{kind="run_overdue"`,
+			`outcome="timed_out",service="trips",workflow="trip"} 1`, `outcome="canceled",service="trips",workflow="trip"} 0`))
 	})
 }

@@ -37,7 +37,7 @@ func (c *Cluster) workMetrics() (all []admin.Metric) {
 }
 
 // usualOutcomes have a series from a workflow's first ended run on, since Prometheus sees no increase in a new series.
-var usualOutcomes = []string{"completed", "failed", "exhausted", "canceled"}
+var usualOutcomes = []string{"completed", "failed", "exhausted", "canceled", "timed_out"}
 
 func runMetrics(counted map[tally.Outcome]uint64) (all []admin.Metric) {
 	shown := maps.Clone(counted)

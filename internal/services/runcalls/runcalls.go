@@ -31,6 +31,9 @@ const (
 	Timeout = "workflow.timeout"
 	Close   = "workflow.close"
 	Purged  = "workflow.purged" // takes an Erased, within the command that purges the key
+
+	Disown    = "workflow.disown"     // a parent's message to a child for which no retry will come
+	DisownAll = "workflow.disown-all" // the parent's timer that sends those
 )
 
 // The endings of the methods that came with executions.
@@ -44,7 +47,7 @@ const ExecutionsCapability = "workflow-executions"
 
 // NeedsExecutions reports whether a method of a service with workflows is one that came with that capability.
 func NeedsExecutions(method string) bool {
-	return strings.HasSuffix(method, BeginSuffix) || strings.HasSuffix(method, OnlySuffix)
+	return method == Disown || method == DisownAll || strings.HasSuffix(method, BeginSuffix) || strings.HasSuffix(method, OnlySuffix)
 }
 
 // EndsMap has the time at which the key's last run has ended, and expires by itself. A purge leaves it, since signals for

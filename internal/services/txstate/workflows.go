@@ -50,7 +50,7 @@ type Tasks interface {
 	NoteFailing(*Failing) error
 }
 
-// Runs is what a coverage query can ask about the workflow runs of its partition.
+// Runs is what a coverage query can ask about the workflow runs of its partition. A command can call FailingTask too.
 type Runs interface {
 	// SelectRuns asks the replica's roster. It returns nil if the query must scan.
 	SelectRuns(*roster.Query) (*roster.Selection, error)

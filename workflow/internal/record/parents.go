@@ -51,6 +51,7 @@ func (h *Header) AddParent(p Parent, olderThanRun bool) (added bool) {
 		return false
 	}
 	h.Parents = append(h.Parents, p)
+	h.Disowned = false
 	return true
 }
 
@@ -63,6 +64,7 @@ func (h *Header) RemoveParent(p Parent) {
 func (h *Header) RunFor(p Parent) {
 	h.FormerParents = slices.DeleteFunc(h.FormerParents, p.SameKey)
 	h.Parents = []Parent{p}
+	h.Disowned = false
 }
 
 // ForgetFormerParents follows telling them that the run's failure is no longer final.

@@ -31,7 +31,8 @@ type PastRun struct {
 	Execution string `json:"execution"`
 	Header    Header `json:"header"` // without what only a replay or a retry needs
 	Caller    string `json:"caller,omitempty"`
-	Ending    Ending `json:"ending"` // without the result, and with the first 300 characters of the error
+	Ending    Ending `json:"ending"`           // without the result, and with the first 300 characters of the error
+	Reason    string `json:"reason,omitempty"` // where it has timed out, which only its steps could tell
 }
 
 // LeavesPast reports whether the run, which has ended, stays as a past run when another replaces it. Keeping every run would cost
@@ -41,13 +42,13 @@ func (st *Store) LeavesPast() bool {
 }
 
 // KeepAsPast stores the status and the outcome of the run, which is about to be removed.
-func (st *Store) KeepAsPast(until time.Time) {
+func (st *Store) KeepAsPast(until time.Time, reason string) {
 	tx, o := st.tx, st.LoadOrigin()
 	run := Summary{Workflow: o.Workflow, Caller: o.Caller, Ending: st.ending}
 	if !st.newEnding {
 		run, _ = st.Summary()
 	}
-	past := PastRun{Execution: st.Execution(), Header: st.header.ofPast(), Caller: o.Caller, Ending: run.shortened()}
+	past := PastRun{Execution: st.Execution(), Header: st.header.ofPast(), Caller: o.Caller, Ending: run.shortened(), Reason: reason}
 	listed, err := typed.Encode(nil, nil, past, nil)
 	tx.Fail(err)
 	outcome, err := packSummary(&run)

@@ -35,3 +35,18 @@ func (h *Header) needsTimeouts() bool {
 	}
 	return h.Deadline != 0
 }
+
+// EndedByTimeout reports whether the run has ended as canceled, and its deadline was the cause.
+func (h *Header) EndedByTimeout() bool { return h.State == Canceled && h.LastCanceledByTimeout() }
+
+// WaitingAtDeadline returns the step for which the function waited when the run timed out. It returns NoWait if that is
+// not known.
+func (h *Header) WaitingAtDeadline() int {
+	switch {
+	case h.CanceledAt != nil && h.CanceledAt.Timeout:
+		return h.CanceledAt.Step
+	case h.CancelPending() && len(h.Waiting) == 1:
+		return h.Waiting[0]
+	}
+	return NoWait
+}

@@ -133,6 +133,9 @@ func reportOf(h *record.Header, problem *typed.Problem) report {
 		return report{Outcome: running}
 	}
 	r := report{Outcome: Outcome(h.State), Ended: h.Ended}
+	if h.EndedByTimeout() {
+		r.Reason = "it has timed out"
+	}
 	if r.Outcome == failed && problem != nil {
 		r.Reason = fmt.Sprintf("%.300s", problem.Error())
 	}

@@ -73,7 +73,11 @@ func (s service) explain(name string, e Entry) string {
 	case failed:
 		return fmt.Sprintf("the run %s of the schedule %s has failed: %s. If its work is needed, retry it; if it is no longer kept, run %s", key, name, e.Reason, trigger)
 	case canceled, killed:
-		return fmt.Sprintf("the run %s was %s. If its work is needed, free its key and run %s", key, e.Outcome, trigger)
+		outcome := string(e.Outcome)
+		if e.Reason != "" {
+			outcome += ", because " + e.Reason
+		}
+		return fmt.Sprintf("the run %s was %s. If its work is needed, free its key and run %s", key, outcome, trigger)
 	case refused:
 		return fmt.Sprintf("the schedule could not start the run %s (%s). Fix the cause, then run %s", key, e.Reason, trigger)
 	default:

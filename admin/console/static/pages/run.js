@@ -114,6 +114,7 @@ export default {
       h("a", { href: link("run", { service: serviceOf(app), key: keyOf(app) }) }, "Open the key's present run")),
     run.state === "failed" && notice("bad", "The run has failed: ", run.problem?.detail),
     run.state === "held" && notice("bad", `The run is held: ${run.reason}. It goes on under a release that fits it, or by a retry if a step has failed.`),
+    run.timed_out && run.state !== "held" && run.reason && notice("warn", `The run has ${run.reason}`),
     !run.ended && retryingNotice(stepsOf(app, run).find(isRetrying)),
     app.source.data("activity")?.pause && paused(app.source.data("activity").pause),
     h("div", { key: "top", class: "run-top" },

@@ -214,7 +214,16 @@ func (t *coverTx) FailingTask(key []byte, name string) (*txstate.Failing, error)
 	return t.calls().FailingTask(hidden.Owner{Key: key}, name)
 }
 
-// Other calls than coverage calls learn nothing from txstate.Runs. They may hold the worker, which the roster needs.
+// FailingTask implements txstate.Runs.
+func (t *commandTx) FailingTask(key []byte, name string) (task *txstate.Failing, err error) {
+	err = t.withCalls(func(store calls.Store) error {
+		task, err = store.FailingTask(hidden.Owner{Key: key}, name)
+		return err
+	})
+	return task, err
+}
+
+// Other calls than coverage calls learn nothing else from txstate.Runs. They may hold the worker, which the roster needs.
 
 func (*txn) SelectRuns(*roster.Query) (*roster.Selection, error) { return nil, nil }
 
