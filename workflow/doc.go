@@ -1,7 +1,7 @@
 // Package workflow provides durable workflows: processes of several steps, written as one Go function, that survive
 // crashes and deployments.
 //
-//	var checkout = workflow.Workflow[Order, Receipt]{Service: "orders", Name: "checkout"}
+//	var checkout = workflow.Workflow[Order, Receipt]{Service: "orders", Name: "checkout", StopOnCancel: true}
 //
 //	func onCheckout(w *workflow.Run, o Order) (Receipt, error) {
 //		if o.SKU == "" {
@@ -22,9 +22,10 @@
 //   - [Call] runs a command: a method of a Ringcore service that changes the state of one key atomically.
 //   - [Child] runs another workflow.
 //   - [Local] and [Update] call a quick function, and record its result.
-//   - [Run.After] starts a timer, and [Signal.Next] receives a signal.
+//   - [Run.After] starts a timer, and [Signal.Next] receives a signal. [Signal.Poll] takes one only if it has arrived.
 //
-// A step that takes time begins at once, and returns a [Future] on which the function can wait.
+// A step that takes time begins at once, and returns a [Future] on which the function can wait. [Run.First] and [Finished]
+// wait for several.
 //
 // By default a task fails after ten tries. If a task must happen, declare it with Retry: typed.Retry{For:
 // typed.Forever}. Its step is then tried for as long as the other system is down.

@@ -65,6 +65,9 @@ const (
 	opOnce                       // a task with AtMostOnce, on a worker or on the nodes
 	opNamed                      // begins two runs under one key, and sends events to the first while the second is open
 	opKillAndBegin               // kills a run that may be out of tries, and begins the next
+	opPoll                       // polls before and after it has sent its own run a signal
+	opFinished                   // three tasks at once, in the order of their ends
+	opStopChild                  // cancels a child with StopOnCancel that ignores all errors
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled
@@ -280,6 +283,8 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		return op.runNamed(w, childKey(w.Key(), i)+" named")
 	case opKillAndBegin:
 		return op.killAndBegin(w, childKey(w.Key(), i)+" killed")
+	case opPoll, opFinished, opStopChild:
+		return op.runStopping(w, childKey(w.Key(), i))
 	case opWait:
 		if op.N > 0 {
 			w.Undo(func() error { return w.After(time.Duration(op.N) * time.Second).Err() })
@@ -402,6 +407,8 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 		case opLoop:
 			n = (op.N - 1) / roundsPerJournal
 		case opNamed, opKillAndBegin, opInternal, opTimeout, opSendOrStart, opLateSignal:
+			n = op.N
+		case opPoll, opFinished, opStopChild:
 			n = op.N
 		case opEach:
 			n = 0

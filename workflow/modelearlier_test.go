@@ -18,8 +18,12 @@ func onInterpretV2(w *workflow.Run, p program) (verdict, error) {
 // drawEarlier returns the functions of a release. In every second seed, each of two releases has the other's function as
 // an earlier one, so that any node can go on with any run. In the other seeds, the releases are alike.
 func drawEarlier(seed uint64, f workflow.Workflow[program, verdict], current, other interpreter) []workflow.Part {
+	only := onInterpret
+	if f.StopOnCancel {
+		only, current, other = stubborn(only), stubborn(current), stubborn(other)
+	}
 	if testenv.NewRand(seed, "earlier").IntN(2) == 0 {
-		return []workflow.Part{f.By(onInterpret)}
+		return []workflow.Part{f.By(only)}
 	}
 	return []workflow.Part{f.By(current), f.Earlier(other)}
 }

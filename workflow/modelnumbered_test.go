@@ -229,7 +229,7 @@ func isOfIntendedTimeout(warning string) bool {
 // wantNoStrandedRuns checks that no run has read another's event, and that none waits for a child that is gone or has ended.
 func wantNoStrandedRuns(t *testing.T, c *ringcoretest.Cluster) {
 	if misread, _ := notes.Do(t.Context(), c.Node(0), misreadKey, none{}); len(misread) > 0 {
-		t.Errorf("runs have read the values %v, which were for others", misread)
+		t.Errorf("runs have read the values %v, which were for others; %d is a step after a lasting cancel", misread, stepAfterCancel)
 	}
 	ringcoretest.Eventually(t, "each awaited child is open", func() error {
 		runs, err := workflow.List("flows").All(t.Context(), c.Node(0), workflow.Filter{})

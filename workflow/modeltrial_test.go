@@ -148,6 +148,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 	}
 	declared := interpret
 	declared.Resident = seed%2 == 1
+	declared.StopOnCancel = testenv.NewRand(seed, "stop").IntN(2) == 0
 	flaky := flakyMethod()
 	fleet := drawFleet(seed)
 	release := func(current, other interpreter) ringcore.Config {
@@ -155,6 +156,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		methods = append(methods, drawLongParts(seed, fleet, declared.Resident)...)
 		methods = append(methods, numberedParts(declared.Resident)...)
 		methods = append(methods, namedParts(declared.Resident)...)
+		methods = append(methods, stopParts(declared.Resident)...)
 		methods = append(methods, fleet.parts()...)
 		cfg := drawLimits(testenv.NewRand(seed, "limits"), fleet, methods...)
 		if seed%4 == 1 {

@@ -57,13 +57,15 @@ func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value 
 // Next is a step that receives one signal. It consumes the oldest unread signal only when you wait for the step, or
 // when [Run.First] returns it.
 func (g Signal[T]) Next(w *Run) *Future[T] {
-	s := w.replay.Take(record.Target{Kind: record.SignalStep, Name: g.Name}, nil, func(*record.Step) error {
-		if g.Service != w.service.name || w.service.signals[g.Name] == nil {
-			return w.service.unregistered("signal")
-		}
-		return nil
-	})
+	s := w.replay.Take(record.Target{Kind: record.SignalStep, Name: g.Name}, nil, func(*record.Step) error { return g.checkRegistered(w.service) })
 	return newFuture[T](w, s, nil)
+}
+
+func (g Signal[T]) checkRegistered(s *service) error {
+	if g.Service != s.name || s.signals[g.Name] == nil {
+		return s.unregistered("signal")
+	}
+	return nil
 }
 
 // declaredSignal is what a service knows of one of its signals.

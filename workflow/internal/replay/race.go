@@ -81,6 +81,17 @@ func (j Judge) warnOfLateDeadline(winner *record.Step, rivals []*record.Step) {
 	}
 }
 
+// warnOfRepeatedRace warns if a step wins again against the steps that it has beaten before. Its author most likely wanted
+// the next step that ends. A deadline that is shared by several races meets a new rival in each, and may win them all.
+func (j Judge) warnOfRepeatedRace(winner *record.Step, rivals []*record.Step) {
+	isNew := func(s *record.Step) bool { return s.Seen.LostAt != winner.Seen.LostAt }
+	isOther := func(s *record.Step) bool { return s != winner }
+	if winner.Seen.Won && slices.ContainsFunc(rivals, isOther) && !slices.ContainsFunc(rivals, isNew) {
+		j.replay.Store.Notice(record.DoubtfulRun, "repeated race", "has got %v from First again, against the same rivals. "+
+			"A step that has ended wins every time: leave it out, or loop over workflow.Finished", winner)
+	}
+}
+
 // Decide gives a race its winner, if there is one.
 func (j Judge) Decide(race *record.Step, rivals []*record.Step) {
 	var winner *record.Step
@@ -96,6 +107,7 @@ func (j Judge) Decide(race *record.Step, rivals []*record.Step) {
 		j.replay.BeforeWrite()
 		winner = j.enforceDeadline(winner, earliest, rivals)
 		j.warnOfLateDeadline(winner, rivals)
+		j.warnOfRepeatedRace(winner, rivals)
 		j.replay.Receive(winner)
 		j.replay.Store.Settle(race, record.MustEncode(winner.Index), nil)
 	}

@@ -65,7 +65,7 @@ func (r *Replay) overrule(value json.RawMessage, failure error) (json.RawMessage
 	return nil, r.cancelError()
 }
 
-// refuseStep takes the place of starting s, in a run that has a cancel pending.
+// refuseStep ends the new step s as cancelled, in place of starting it.
 func (r *Replay) refuseStep(s *record.Step) error {
 	r.Store.Settle(s, nil, typed.ErrCanceled)
 	return nil
