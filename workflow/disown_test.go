@@ -87,6 +87,22 @@ func TestChildsKeyIsFreeOnceItsParentCannotResume(t *testing.T) {
 	}
 }
 
+func TestKillFreesTheKeyOfADisownedChildThatIsOutOfTries(t *testing.T) {
+	parent := func(w *workflow.Run, _ int) (int, error) {
+		_ = workflow.Child(w, job, "job", 7).Err()
+		return readsOne(w, 0)
+	}
+	tell(t, 1, parent, func(_ *testing.T, s story) {
+		s.start("parent", 0)
+		time.Sleep(time.Minute)
+		s.do(job.Kill, "job")
+		s.startJob(jobWaits, ringcore.ErrConflict)
+		s.signal("parent", 1)
+		time.Sleep(time.Second)
+		s.startJob(jobWaits, nil)
+	}, jobParts(newProvider())...)
+}
+
 func TestDisownedChildrenAreKeptOnlyForTheirKeep(t *testing.T) {
 	const children = 600 // more than one turn disowns
 	parent := func(w *workflow.Run, _ int) (int, error) {

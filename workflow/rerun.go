@@ -60,7 +60,7 @@ func (t *turn) refuseRerun(o record.Origin, waiter *record.Parent) error {
 func (t *turn) mayBeRetriedByParent() bool {
 	hasFailedAParent := len(t.Header.FormerParents) > 0 && t.Store.FailedUnexpectedly()
 	// The kill of a run that is out of tries has emptied its FormerParents.
-	hasHadAParent := t.Header.Exhausted && (t.Header.OtherParent || t.Store.LoadOrigin().Parent != "")
+	hasHadAParent := t.Header.Exhausted && (t.Header.OtherParent || !t.Header.Disowned && t.Store.LoadOrigin().Parent != "")
 	return hasFailedAParent || hasHadAParent || t.neededByParent()
 }
 

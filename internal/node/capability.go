@@ -25,6 +25,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -105,6 +106,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: permits.Capability, Newest: 1},
 		{Name: work.Capability, Newest: 1},
 		{Name: work.TimeoutCapability, Newest: 1},
+		{Name: runcalls.ExecutionsCapability, Newest: 1}, // also without workflows: else cancels would not last beside such a member
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},
 		{Name: membercaps.LogReplacement, Newest: 1},
