@@ -13,7 +13,7 @@ import (
 
 // Cancel makes the run's present wait fail, so that it can undo its steps. Kill ends it without running more of its code.
 func ExampleWorkflow_Cancel() {
-	trial := workflow.Workflow[int, struct{}]{Service: "trials", Name: "trial"}
+	trial := workflow.Workflow[int, struct{}]{Service: "trials", Name: "trial", StopOnCancel: true}
 	onTrial := func(w *workflow.Run, days int) (struct{}, error) {
 		return w.After(time.Duration(days) * 24 * time.Hour).Wait()
 	}
@@ -38,7 +38,7 @@ func ExampleWorkflow_Cancel() {
 // A run that has failed during an outage continues at the step that failed. Earlier steps are not repeated.
 func ExampleWorkflow_Retry() {
 	var bankIsUp atomic.Bool
-	checkout := workflow.Workflow[string, string]{Service: "orders", Name: "checkout"}
+	checkout := workflow.Workflow[string, string]{Service: "orders", Name: "checkout", StopOnCancel: true}
 	reserve := typed.Task[string, struct{}]{Service: "orders", Name: "reserve", Retry: typed.Retry{For: typed.Forever}}
 	charge := typed.Task[string, string]{Service: "orders", Name: "charge", Retry: typed.Retry{Tries: 1}}
 	onCheckout := func(w *workflow.Run, item string) (string, error) {
@@ -76,7 +76,7 @@ func ExampleWorkflow_Retry() {
 
 // A key cannot start another run while its ended run is kept. Free removes that run.
 func ExampleWorkflow_Free() {
-	greet := workflow.Workflow[string, string]{Service: "door", Name: "greet"}
+	greet := workflow.Workflow[string, string]{Service: "door", Name: "greet", StopOnCancel: true}
 	onGreet := func(w *workflow.Run, word string) (string, error) { return word + " " + w.Key(), nil }
 	node, stop := startNode(workflow.Service("door", greet.By(onGreet)))
 	defer stop()
@@ -94,7 +94,7 @@ func ExampleWorkflow_Free() {
 
 // List finds the runs of a service, and Status has the steps of one.
 func ExampleList() {
-	trial := workflow.Workflow[int, struct{}]{Service: "trials", Name: "trial"}
+	trial := workflow.Workflow[int, struct{}]{Service: "trials", Name: "trial", StopOnCancel: true}
 	onTrial := func(w *workflow.Run, days int) (struct{}, error) {
 		return w.After(time.Duration(days) * 24 * time.Hour).Wait()
 	}
@@ -115,7 +115,7 @@ func ExampleList() {
 
 // A subscription restarts after each renewal (continue-as-new), so that its journal stays short. Unread signals stay.
 func ExampleWorkflow_Restart() {
-	subscribe := workflow.Workflow[int, string]{Service: "plans", Name: "subscribe"}
+	subscribe := workflow.Workflow[int, string]{Service: "plans", Name: "subscribe", StopOnCancel: true}
 	renew := workflow.Signal[bool]{Service: "plans", Name: "renew"}
 	onSubscribe := func(w *workflow.Run, month int) (string, error) {
 		again, err := renew.Next(w).Wait()
@@ -143,7 +143,7 @@ func ExampleWorkflow_Restart() {
 // Runs that were already past this point do not.
 func ExampleChange() {
 	screening := workflow.Change{Name: "screening"}
-	signup := workflow.Workflow[string, string]{Service: "users", Name: "signup"}
+	signup := workflow.Workflow[string, string]{Service: "users", Name: "signup", StopOnCancel: true}
 	screen := typed.Task[string, struct{}]{Service: "users", Name: "screen", Retry: typed.Retry{For: typed.Forever}}
 	onSignup := func(w *workflow.Run, name string) (string, error) {
 		if w.Has(screening) {
@@ -171,7 +171,7 @@ func ExampleChange() {
 // A run that has been undone cannot go on at its failed step. RetryAfresh takes all its steps again.
 func ExampleWorkflow_RetryAfresh() {
 	var bankIsUp atomic.Bool
-	checkout := workflow.Workflow[string, string]{Service: "orders", Name: "checkout"}
+	checkout := workflow.Workflow[string, string]{Service: "orders", Name: "checkout", StopOnCancel: true}
 	stock := typed.Task[string, struct{}]{Service: "orders", Name: "stock", Retry: typed.Retry{For: typed.Forever}}
 	charge := typed.Task[string, string]{Service: "orders", Name: "charge", Retry: typed.Retry{Tries: 1}}
 	onCheckout := func(w *workflow.Run, item string) (string, error) {
@@ -212,7 +212,7 @@ func ExampleWorkflow_RetryAfresh() {
 
 // A compensation that can never succeed holds its run. SkipUndo gives it up, so that the others run.
 func ExampleWorkflow_SkipUndo() {
-	trip := workflow.Workflow[[]string, struct{}]{Service: "trips", Name: "trip"}
+	trip := workflow.Workflow[[]string, struct{}]{Service: "trips", Name: "trip", StopOnCancel: true}
 	release := typed.Task[string, struct{}]{Service: "trips", Name: "release", Retry: typed.Retry{For: typed.Forever}}
 	onTrip := func(w *workflow.Run, parts []string) (struct{}, error) {
 		for _, part := range parts {

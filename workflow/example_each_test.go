@@ -11,7 +11,7 @@ import (
 
 // A newsletter goes to each address, at a pace that the mail server accepts. One bad address stops no other.
 func ExampleEach() {
-	newsletter := workflow.Workflow[[]string, []string]{Service: "mail", Name: "newsletter"}
+	newsletter := workflow.Workflow[[]string, []string]{Service: "mail", Name: "newsletter", StopOnCancel: true}
 	send := typed.Task[string, string]{Service: "mail", Name: "send", Retry: typed.Retry{For: typed.Forever}}
 	errBadAddress := typed.NewError("bad_address", 422)
 	onNewsletter := func(w *workflow.Run, addresses []string) (failed []string, _ error) {

@@ -10,7 +10,7 @@ import (
 
 // A report runs every night at 02:30 in Berlin, for the day before. Nobody has to start it.
 func ExampleSchedule() {
-	report := workflow.Workflow[string, string]{Service: "reports", Name: "report"}
+	report := workflow.Workflow[string, string]{Service: "reports", Name: "report", StopOnCancel: true}
 	onReport := func(_ *workflow.Run, day string) (string, error) { return "the report of " + day, nil }
 	nightly := workflow.Schedule{Name: "nightly", Cron: "30 2 * * *", Zone: "Europe/Berlin"}
 	dayBefore := func(due time.Time) string {

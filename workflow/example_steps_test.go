@@ -14,7 +14,7 @@ import (
 
 // To run tasks in parallel, begin them all and then wait for each.
 func ExampleDo() {
-	trip := workflow.Workflow[string, []string]{Service: "trips", Name: "trip"}
+	trip := workflow.Workflow[string, []string]{Service: "trips", Name: "trip", StopOnCancel: true}
 	book := typed.Task[string, string]{Service: "trips", Name: "book", Timeout: 30 * time.Second, Retry: typed.Retry{For: typed.Forever}}
 	onTrip := func(w *workflow.Run, city string) ([]string, error) {
 		flight := workflow.Do(w, book, "a flight to "+city)
@@ -44,7 +44,7 @@ func ExampleCall() {
 		*last++
 		return *last, nil
 	}
-	bill := workflow.Workflow[string, string]{Service: "bills", Name: "bill"}
+	bill := workflow.Workflow[string, string]{Service: "bills", Name: "bill", StopOnCancel: true}
 	onBill := func(w *workflow.Run, customer string) (string, error) {
 		number, err := workflow.Call(w, next, "invoices", struct{}{}).Wait()
 		return fmt.Sprintf("invoice %d for %s", number, customer), err
@@ -60,8 +60,8 @@ func ExampleCall() {
 
 // A child is a run of its own. Derive its key from the parent's, so that no other run uses it.
 func ExampleChild() {
-	order := workflow.Workflow[string, string]{Service: "orders", Name: "order"}
-	ship := workflow.Workflow[string, string]{Service: "orders", Name: "ship"}
+	order := workflow.Workflow[string, string]{Service: "orders", Name: "order", StopOnCancel: true}
+	ship := workflow.Workflow[string, string]{Service: "orders", Name: "ship", StopOnCancel: true}
 	onOrder := func(w *workflow.Run, item string) (string, error) {
 		return workflow.Child(w, ship, w.Key()+"/parcel", item).Wait()
 	}
@@ -77,7 +77,7 @@ func ExampleChild() {
 
 // A run waits for a signal, with a timer as its deadline.
 func ExampleRun_First() {
-	offer := workflow.Workflow[time.Duration, string]{Service: "offers", Name: "offer"}
+	offer := workflow.Workflow[time.Duration, string]{Service: "offers", Name: "offer", StopOnCancel: true}
 	reply := workflow.Signal[string]{Service: "offers", Name: "reply"}
 	onOffer := func(w *workflow.Run, valid time.Duration) (string, error) {
 		answer := reply.Next(w)
@@ -109,7 +109,7 @@ func ExampleRun_First() {
 // Run.Now and Run.Rand do the same for the time and for random numbers.
 func ExampleLocal() {
 	var listPrice atomic.Int64
-	quote := workflow.Workflow[struct{}, int64]{Service: "quotes", Name: "quote"}
+	quote := workflow.Workflow[struct{}, int64]{Service: "quotes", Name: "quote", StopOnCancel: true}
 	accept := workflow.Signal[struct{}]{Service: "quotes", Name: "accept"}
 	onQuote := func(w *workflow.Run, _ struct{}) (int64, error) {
 		price, err := workflow.Local(w, "price", func() (int64, error) { return listPrice.Load(), nil })
@@ -132,7 +132,7 @@ func ExampleLocal() {
 
 // Update writes the state of the run's key, which a query can read while the run waits.
 func ExampleUpdate() {
-	deliver := workflow.Workflow[string, struct{}]{Service: "parcels", Name: "deliver"}
+	deliver := workflow.Workflow[string, struct{}]{Service: "parcels", Name: "deliver", StopOnCancel: true}
 	arrived := workflow.Signal[struct{}]{Service: "parcels", Name: "arrived"}
 	track := typed.Query[struct{}, string]{Service: "parcels", Name: "track"}
 	onDeliver := func(w *workflow.Run, city string) (struct{}, error) {
@@ -158,7 +158,7 @@ func ExampleUpdate() {
 // When the function returns an error, its compensations run, last first.
 func ExampleRun_Undo() {
 	errFull := typed.NewError("fully_booked", 409)
-	trip := workflow.Workflow[[]string, struct{}]{Service: "trips", Name: "trip"}
+	trip := workflow.Workflow[[]string, struct{}]{Service: "trips", Name: "trip", StopOnCancel: true}
 	book := typed.Task[string, struct{}]{Service: "trips", Name: "book", Retry: typed.Retry{For: typed.Forever}}
 	release := typed.Task[string, struct{}]{Service: "trips", Name: "release", Retry: typed.Retry{For: typed.Forever}}
 	onTrip := func(w *workflow.Run, parts []string) (struct{}, error) {

@@ -34,7 +34,7 @@ func exitOn(err error) {
 
 // An order waits for an approval, and then takes the payment.
 func Example() {
-	checkout := workflow.Workflow[int, string]{Service: "orders", Name: "checkout"}
+	checkout := workflow.Workflow[int, string]{Service: "orders", Name: "checkout", StopOnCancel: true}
 	approved := workflow.Signal[string]{Service: "orders", Name: "approved"}
 	charge := typed.Task[int, string]{Service: "orders", Name: "charge", Retry: typed.Retry{For: typed.Forever}}
 	onCheckout := func(w *workflow.Run, cents int) (string, error) {

@@ -18,7 +18,7 @@ type Order struct {
 }
 
 var (
-	checkout = workflow.Workflow[Order, string]{Service: "orders", Name: "checkout"} // returns the payment's id
+	checkout = workflow.Workflow[Order, string]{Service: "orders", Name: "checkout", StopOnCancel: true} // returns the payment's id
 	approve  = workflow.Signal[none]{Service: "orders", Name: "approve"}
 
 	errNotApproved = typed.NewError("not_approved", 409)

@@ -110,7 +110,7 @@ func TestTimeoutEndsItsOwnRunAndNotTheNext(t *testing.T) {
 		if _, err := copyInTime.Result(ctx, on, "acme"); !errors.Is(err, workflow.ErrTimeout) {
 			t.Errorf("the run ends with %v", err)
 		}
-	})
+	}, "has timed out at step 1 (task copy-rows)")
 }
 
 func TestSignalWithStartMeetsARunThatIsEndingOrHasEnded(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-var refresh = workflow.Workflow[string, int]{Service: "sync", Name: "refresh", Rerun: true}
+var refresh = workflow.Workflow[string, int]{Service: "sync", Name: "refresh", StopOnCancel: true, Rerun: true}
 
-var poll = workflow.Workflow[string, none]{Service: "sync", Name: "poll", Resident: true}
+var poll = workflow.Workflow[string, none]{Service: "sync", Name: "poll", StopOnCancel: true, Resident: true}
 
 func onPoll(w *workflow.Run, table string) (none, error) {
 	for !w.ShouldRestart() {
@@ -27,7 +27,7 @@ func onPoll(w *workflow.Run, table string) (none, error) {
 	return poll.Restart(table)
 }
 
-var backUp = workflow.Workflow[[]string, none]{Service: "sync", Name: "back-up"}
+var backUp = workflow.Workflow[[]string, none]{Service: "sync", Name: "back-up", StopOnCancel: true}
 
 func onBackUp(w *workflow.Run, tables []string) (none, error) {
 	return workflow.Do(w, copyMany, tables).Wait()

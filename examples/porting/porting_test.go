@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,13 +16,13 @@ import (
 // nameLength is a system in which a table has a row for each letter of its name.
 func nameLength(_ context.Context, _ typed.Run, table string) (int, error) { return len(table), nil }
 
-func simulate(t *testing.T, rows copier, story func(*testing.T, *ringcoretest.Cluster, typed.Caller)) {
+func simulate(t *testing.T, rows copier, story func(*testing.T, *ringcoretest.Cluster, typed.Caller), wantWarnings ...string) {
 	t.Helper()
 	cfg := ringcore.Config{Services: services(rows), Partitions: 8, WithoutKV: true}
 	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		story(t, c, c.Node(0))
-		if warnings := c.Warnings(); len(warnings) > 0 {
-			t.Errorf("the status warns: %q", warnings)
+		if warnings := c.Warnings(); !slices.EqualFunc(warnings, wantWarnings, strings.Contains) {
+			t.Errorf("the status warns: %q, want %q", warnings, wantWarnings)
 		}
 	})
 }
@@ -28,9 +30,9 @@ func simulate(t *testing.T, rows copier, story func(*testing.T, *ringcoretest.Cl
 func TestWorkflowReturnsWhatItsTaskHasCopied(t *testing.T) {
 	simulate(t, nameLength, func(t *testing.T, _ *ringcoretest.Cluster, on typed.Caller) {
 		ctx := t.Context()
-		err := copyTable.Start(ctx, on, "copy-17", "orders")
+		begun, err := copyTable.Begin(ctx, on, "copy-17", "orders")
 		must(t, err)
-		rows, err := copyTable.Result(ctx, on, "copy-17")
+		rows, err := copyTable.Only(begun.Execution).Result(ctx, on, "copy-17")
 		wantRows(t, rows, err, 6)
 	})
 }

@@ -40,7 +40,7 @@ func (s *Secret) UnmarshalJSON(b []byte) error {
 }
 
 var (
-	rotate      = workflow.Workflow[Secret, Secret]{Service: "sync", Name: "rotate"}
+	rotate      = workflow.Workflow[Secret, Secret]{Service: "sync", Name: "rotate", StopOnCancel: true}
 	newPassword = typed.Task[Secret, Secret]{Service: "sync", Name: "new-password"}
 )
 

@@ -6,10 +6,10 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-var copyInTime = workflow.Workflow[string, int]{Service: "sync", Name: "copy-in-time", Rerun: true, Timeout: time.Hour}
+var copyInTime = workflow.Workflow[string, int]{Service: "sync", Name: "copy-in-time", StopOnCancel: true, Rerun: true, Timeout: time.Hour}
 
 var (
-	catchUp = workflow.Workflow[none, none]{Service: "sync", Name: "catch-up", Rerun: true}
+	catchUp = workflow.Workflow[none, none]{Service: "sync", Name: "catch-up", StopOnCancel: true, Rerun: true}
 	changed = workflow.Signal[string]{Service: "sync", Name: "changed"}
 )
 
@@ -21,7 +21,7 @@ func onCatchUp(w *workflow.Run, _ none) (none, error) {
 	return none{}, workflow.Do(w, copyRows, table).Err()
 }
 
-var handOff = workflow.Workflow[string, none]{Service: "sync", Name: "hand-off"}
+var handOff = workflow.Workflow[string, none]{Service: "sync", Name: "hand-off", StopOnCancel: true}
 
 func onHandOff(w *workflow.Run, table string) (none, error) {
 	if err := workflow.Call(w, copyTable.Command(), w.Key()+"/"+table, table).Err(); err != nil {
@@ -30,7 +30,7 @@ func onHandOff(w *workflow.Run, table string) (none, error) {
 	return approved.Next(w).Wait()
 }
 
-var supervise = workflow.Workflow[string, int]{Service: "sync", Name: "supervise"}
+var supervise = workflow.Workflow[string, int]{Service: "sync", Name: "supervise", StopOnCancel: true}
 
 func onSupervise(w *workflow.Run, table string) (int, error) {
 	child := workflow.Child(w, copyTable, w.Key()+"/"+table, table)

@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	copyTable = workflow.Workflow[string, int]{Service: "sync", Name: "copy-table"}
+	copyTable = workflow.Workflow[string, int]{Service: "sync", Name: "copy-table", StopOnCancel: true}
 	copyRows  = typed.Task[string, int]{Service: "sync", Name: "copy-rows", Timeout: time.Hour, Retry: typed.Retry{For: typed.Forever}}
 )
 
@@ -19,7 +19,7 @@ func onCopyTable(w *workflow.Run, table string) (int, error) {
 
 var copySample = typed.Task[string, int]{Service: "sync", Name: "copy-sample", Timeout: 10 * time.Second, Retry: typed.Retry{Tries: 1}}
 
-var copyAll = workflow.Workflow[[]string, int]{Service: "sync", Name: "copy-all"}
+var copyAll = workflow.Workflow[[]string, int]{Service: "sync", Name: "copy-all", StopOnCancel: true}
 
 func onCopyAll(w *workflow.Run, tables []string) (int, error) {
 	var children []*workflow.Future[int]
@@ -38,7 +38,7 @@ func onCopyAll(w *workflow.Run, tables []string) (int, error) {
 }
 
 var (
-	migrate  = workflow.Workflow[string, int]{Service: "sync", Name: "migrate"}
+	migrate  = workflow.Workflow[string, int]{Service: "sync", Name: "migrate", StopOnCancel: true}
 	approved = workflow.Signal[none]{Service: "sync", Name: "approved"}
 	sampling = workflow.Change{Name: "sampling"}
 
@@ -65,7 +65,7 @@ func onMigrate(w *workflow.Run, table string) (int, error) {
 // Progress is the state of the key of a run of onboard.
 type Progress struct{ Phase string }
 
-var onboard = workflow.Workflow[string, none]{Service: "sync", Name: "onboard"}
+var onboard = workflow.Workflow[string, none]{Service: "sync", Name: "onboard", StopOnCancel: true}
 
 func onOnboard(w *workflow.Run, table string) (none, error) {
 	if err := setPhase(w, "copying"); err != nil {

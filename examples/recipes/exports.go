@@ -18,7 +18,7 @@ type Export struct {
 }
 
 var (
-	export      = workflow.Workflow[Export, none]{Service: "exports", Name: "export"}
+	export      = workflow.Workflow[Export, none]{Service: "exports", Name: "export", StopOnCancel: true}
 	writeExport = typed.Task[Export, none]{
 		Service: "exports", Name: "write", Timeout: 10 * time.Minute, Retry: forever,
 		Limit:    typed.Limit{AtOnce: 1},

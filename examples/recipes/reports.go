@@ -36,7 +36,7 @@ var (
 	listSchedules  = typed.Cover[none, ReportSchedule]{Service: "reports", Name: "schedules"}
 	reportDue      = typed.Command[none, none]{Service: "reports", Name: "due", Internal: true}
 
-	report      = workflow.Workflow[Report, none]{Service: "reports", Name: "report"}
+	report      = workflow.Workflow[Report, none]{Service: "reports", Name: "report", StopOnCancel: true}
 	writeReport = typed.Task[string, none]{Service: "reports", Name: "write", Timeout: 10 * time.Minute, Retry: forever}
 )
 

@@ -33,7 +33,7 @@ const (
 )
 
 var (
-	order      = workflow.Workflow[string, none]{Service: "shop", Name: "order"}
+	order      = workflow.Workflow[string, none]{Service: "shop", Name: "order", StopOnCancel: true}
 	getPayment = typed.Query[none, Payment]{Service: "shop", Name: "payment"}
 	charge     = typed.Task[string, none]{Service: "shop", Name: "charge", Timeout: time.Minute, Retry: forever}
 	refund     = typed.Task[string, none]{Service: "shop", Name: "refund", Timeout: time.Minute, Retry: forever}

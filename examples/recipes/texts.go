@@ -13,7 +13,7 @@ import (
 const textsPerSecond = 5
 
 var (
-	notify   = workflow.Workflow[string, none]{Service: "texts", Name: "notify"} // under a key for each text
+	notify   = workflow.Workflow[string, none]{Service: "texts", Name: "notify", StopOnCancel: true} // under a key for each text
 	sendText = typed.Task[string, none]{
 		Service: "texts", Name: "send", Timeout: time.Minute, Retry: forever,
 		Limit: typed.Limit{PerSecond: textsPerSecond},

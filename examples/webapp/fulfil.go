@@ -16,7 +16,7 @@ type Order struct {
 }
 
 var (
-	fulfil  = workflow.Workflow[Order, none]{Service: "orders", Name: "fulfil"}
+	fulfil  = workflow.Workflow[Order, none]{Service: "orders", Name: "fulfil", StopOnCancel: true}
 	approve = workflow.Signal[string]{Service: "orders", Name: "approve"} // carries the approver's name
 
 	clearOutbox = typed.Task[none, none]{Service: "orders", Name: "clear-outbox", Retry: typed.Retry{For: typed.Forever}}

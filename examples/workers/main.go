@@ -18,7 +18,7 @@ import (
 type Report struct{ Words, Bytes int }
 
 var (
-	publish    = workflow.Workflow[string, Report]{Service: "reports", Name: "publish"}
+	publish    = workflow.Workflow[string, Report]{Service: "reports", Name: "publish", StopOnCancel: true}
 	countWords = typed.Task[string, int]{Service: "reports", Name: "count-words"}
 	announce   = typed.Task[Report, struct{}]{Service: "reports", Name: "announce", AtMostOnce: true}
 )
