@@ -1,8 +1,11 @@
 package workflow_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -170,6 +173,87 @@ func TestPendingCancelStopsTheNextStepOrTheReturn(t *testing.T) {
 			}, release(func(*workflow.Run, int) (int, error) { panic("oops") }))
 		})
 	}
+}
+
+// A turn ends when it has written much, and the paused service delays the next one.
+func TestCancelBetweenTwoTurnsStopsTheNextStep(t *testing.T) {
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		w.Undo(func() error { return book(w, "job", -1) })
+		_ = number.Next(w).Err()
+		_, _ = workflow.Local(w, "large", func() (string, error) { return strings.Repeat("x", 200<<10), nil })
+		return booksTwo(w, 0)
+	}
+	eachWay(t, stopping(job), fn, func(_ *testing.T, s story) {
+		s.startJob(0, nil)
+		s.pause(true)
+		s.signal("job", 1)
+		s.do(job.Cancel, "job")
+		s.pause(false)
+		s.wantJob(0, workflow.ErrCanceled)
+		s.wantNotes("job", -1)
+	})
+}
+
+func TestCancelStopsARetryThatHasStepsLeftToRepeat(t *testing.T) {
+	const calls, firstTurn = 200, 128
+	var up atomic.Bool
+	var done atomic.Int64
+	deliver := typed.Command[none, none]{Service: "flows", Name: "deliver"}
+	onDeliver := func(*ringcore.Tx, none) (none, error) {
+		if !up.Load() {
+			return none{}, typed.Permanent(errors.New("it is down"))
+		}
+		done.Add(1)
+		return none{}, nil
+	}
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		var last *workflow.Future[none]
+		for range calls {
+			last = workflow.Call(w, deliver, "other", none{})
+		}
+		return 0, last.Err()
+	}
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		s.startJob(0, nil)
+		time.Sleep(time.Minute)
+		s.wantJobIs(workflow.Failed)
+		up.Store(true)
+		s.pause(true)
+		s.do(job.Retry, "job")
+		s.do(job.Cancel, "job")
+		s.pause(false)
+		s.wantJob(0, workflow.ErrCanceled)
+		if done.Load() != firstTurn {
+			t.Errorf("%d calls have run, of which %d began before the cancel", done.Load(), firstTurn)
+		}
+	}, stopping(job).By(fn), deliver.By(onDeliver))
+}
+
+func TestLastingCancelStopsAStepThatWaitsForRoom(t *testing.T) {
+	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
+	upload := typed.Task[string, none]{Service: "flows", Name: "upload", AtOnce: 1, Timeout: time.Hour}
+	onUpload := func(ctx context.Context, _ typed.Run, _ string) (none, error) {
+		<-ctx.Done()
+		return none{}, ctx.Err()
+	}
+	payload := strings.Repeat("x", 900<<10)
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		for range 100 {
+			workflow.Do(w, upload, payload)
+		}
+		return 7, nil
+	}
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		s.startJob(0, nil)
+		time.Sleep(20 * time.Second)
+		begun := len(s.jobStatus().Steps)
+		s.do(job.Cancel, "job")
+		s.wantJob(0, workflow.ErrCanceled)
+		if steps := len(s.jobStatus().Steps); steps != begun {
+			t.Errorf("the run had %d steps at its cancel, and has %d", begun, steps)
+		}
+	}, stopping(job).By(fn), upload.By(onUpload))
 }
 
 func TestCancelThatOvertakesItsStartLetsNoStepBegin(t *testing.T) {
