@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -46,10 +47,12 @@ func pending[A any](s *Sandbox, kind, service, method string, codec typed.Codec)
 	if codec == nil {
 		codec = typed.JSON{}
 	}
+	envelope, _ := codec.(jsoncodec.Envelope) // of a command that names a workflow's run
 	for _, call := range s.callsTo(service) {
 		name, args, _ := header.Method(call.Body)
 		h, _ := header.Parse(call.Body, header.Task)
-		if call.Kind != kind || string(name) != method || h.Envelope.Canceled {
+		args, isForRun := envelope.Open(args)
+		if call.Kind != kind || string(name) != method || !isForRun || h.Envelope.Canceled {
 			continue
 		}
 		p := Pending[A]{Key: string(call.Key), Name: call.Name}

@@ -258,6 +258,21 @@ func TestNamedTimerLeavesTheNextRunAlone(t *testing.T) {
 	}, remind.By(onRemind))
 }
 
+func TestSandboxShowsTheMessagesForOneExecution(t *testing.T) {
+	approve := typed.Command[string, none]{Service: "desk", Name: "approve"}
+	desk := typed.Service("desk", approve.By(func(tx *ringcore.Tx, execution string) (none, error) {
+		return none{}, number.Only(execution).Command().Send(tx, "job", len(execution))
+	}))
+	box := ringcoretest.NewSandbox(t, ringcore.Config{Services: []ringcore.Service{desk}})
+	for _, execution := range []string{"a", "bb"} {
+		_, err := approve.Do(t.Context(), box, "ann", execution)
+		must(t, err)
+	}
+	if sent := ringcoretest.Sent(box, number.Only("bb").Command()); len(sent) != 1 || sent[0].Args != 2 {
+		t.Errorf("sent: %+v", sent)
+	}
+}
+
 // A child that is repeated keeps its unread signals, but it is another execution.
 func TestRepeatedChildDropsTheSignalsThatNamedItsFormerRun(t *testing.T) {
 	fn := func(w *workflow.Run, n int) (int, error) {

@@ -1,6 +1,9 @@
 package jsoncodec
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // Envelope is a Codec for callers that send a method's arguments as the member "value" of a JSON object. It has the
 // object's other members, as JSON text with a comma after each.
@@ -20,5 +23,16 @@ func (e Envelope) Enclose(value []byte) []byte {
 	if e == "" {
 		return value
 	}
-	return slices.Concat([]byte("{"+e+`"value":`), value, []byte("}"))
+	return slices.Concat(e.head(), value, []byte("}"))
 }
+
+// Open undoes Enclose. It reports false if another envelope has made the object.
+func (e Envelope) Open(object []byte) (value []byte, ok bool) {
+	if e == "" {
+		return object, true
+	}
+	value, ok = bytes.CutPrefix(object, e.head())
+	return bytes.TrimSuffix(value, []byte("}")), ok
+}
+
+func (e Envelope) head() []byte { return []byte("{" + e + `"value":`) }
