@@ -63,7 +63,8 @@ const (
 func TestWorkerCannotCallRingcoresOwnCommands(t *testing.T) {
 	reviews(t, draft.Remote(), func(s *shop) {
 		call := s.tryOf(draft)
-		for _, name := range []string{"workflow.kill", "workflow.answer", "workflow.cancel", "workflow.free", "workflow.trigger", "workflow.timeout", "ringcore.index"} {
+		for _, name := range []string{"workflow.kill", "workflow.answer", "workflow.cancel", "workflow.free", "workflow.trigger", "workflow.timeout", "ringcore.index",
+			"workflow.kill.only", "workflow.free.only"} {
 			call(name, "{}", forbidden, "Ringcore's own")
 		}
 		for _, name := range []string{"workflow.progress", "advance", "refund", "approve"} {
@@ -78,7 +79,7 @@ func TestAllowListsAllThatAWorkerMayCall(t *testing.T) {
 	sendOrStart, _ := workflow.SendOrStartCommand(halfway, none{}, review, "")
 	reviews(t, draft.Remote().Allow(progress, sendOrStart).Allow(halfway.Command()), func(s *shop) {
 		call := s.tryOf(draft)
-		for _, name := range []string{"refund", "approve", "review", "review.cancel", "workflow.kill"} {
+		for _, name := range []string{"refund", "approve", "review", "review.cancel", "workflow.kill", "approve.only", "review.begin", "review.cancel.only"} {
 			call(name, "{}", forbidden, "Allow", name)
 		}
 		for _, signal := range []string{`"signal":"approve"`, `"signal":"halfway","SIGNAL":"approve"`, `"signal":"refund"`, `"signal":1`} {
@@ -88,6 +89,9 @@ func TestAllowListsAllThatAWorkerMayCall(t *testing.T) {
 		for _, name := range []string{"workflow.progress", "advance", "halfway"} {
 			call(name, "{}", ran)
 		}
+		status, err := review.Status().Do(s.t.Context(), s.caller, draft.Name, none{})
+		s.Must(err)
+		call("halfway.only", fmt.Sprintf(`{"execution":%q}`, status.Execution), ran)
 		s.tryOf(polish)("workflow.progress", "{}", forbidden, "polish")
 	})
 }
