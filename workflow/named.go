@@ -92,7 +92,8 @@ func (handler namedHandler[A, R]) call(tx *ringcore.Tx, n named[A]) (reply R, _ 
 	case tx.Capability(record.ExecutionsCapability) == 0: // else the outcome would depend on who leads
 		return reply, needsCapability("a call that names an execution", record.ExecutionsCapability)
 	case n.Execution == "":
-		return reply, typed.Permanent(ringcore.Errorf(ringcore.CodeBadRequest, "the execution is empty: pass the one that Begin or the run's status has given"))
+		return reply, typed.Permanent(ringcore.Errorf(ringcore.CodeBadRequest,
+			"the execution is empty: pass the one that Begin or the run's status has given"))
 	}
 	return handler(tx, n.Execution, n.Value)
 }
@@ -104,7 +105,8 @@ func (sc scope) isPresent(tx *ringcore.Tx, t *turn, execution string) bool {
 
 // errGone is the answer to a call for a run that is not the key's present one.
 func (sc scope) errGone(tx *ringcore.Tx, execution string) error {
-	err := ringcore.Errorf(ringcore.CodeNotFound, "the key %q has no run with the execution %.40q: it was never started, or is no longer kept", tx.Key(), execution)
+	err := ringcore.Errorf(ringcore.CodeNotFound,
+		"the key %q has no run with the execution %.40q: it was never started, or is no longer kept", tx.Key(), execution)
 	if isPast(tx, sc.workflow, execution) {
 		err = ringcore.Errorf(ringcore.CodeConflict, "the run %q with the execution %s has ended, and another has replaced it: "+
 			"you can only read its status and result, or free it", tx.Key(), execution)

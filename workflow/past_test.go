@@ -228,6 +228,7 @@ func TestKillLetsAStartReplaceARunThatIsOutOfTries(t *testing.T) {
 }
 
 func TestKillFreesNoChildThatItsParentMayNeed(t *testing.T) {
+	startAnother := func(ctx context.Context, on typed.Caller, key string) error { return job.Start(ctx, on, key, 8) }
 	for name, c := range map[string]struct {
 		before, after func(story)
 		parentGoesOn  error // what a later run of the parent gets
@@ -253,7 +254,7 @@ func TestKillFreesNoChildThatItsParentMayNeed(t *testing.T) {
 				s.do(job.Cancel, "job")
 				for range 2 {
 					s.do(job.Kill, "job")
-					s.wantConflict(func(ctx context.Context, on typed.Caller, key string) error { return job.Start(ctx, on, key, 8) }, "job", "is a child")
+					s.wantConflict(startAnother, "job", "is a child")
 				}
 				p.recover()
 				s.do(flow.Free, "parent")

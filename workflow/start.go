@@ -114,7 +114,8 @@ func (t *turn) repeatChild(o record.Origin, waiter *record.Parent) error {
 	}
 	t.keepAsPast()
 	for _, name := range record.DropNamedSignals(t.Tx) {
-		t.Store.Notice(record.StraySignal, name+" named", "has started afresh as another execution, and a signal %q that named the former one was dropped", name)
+		t.Store.Notice(record.StraySignal, name+" named",
+			"has started afresh as another execution, and a signal %q that named the former one was dropped", name)
 	}
 	t.Tx.Cancel(event.Forget(t.service.name).Name)
 	t.Tx.UnmarkRun()

@@ -53,7 +53,8 @@ code for its failure, use ringcore workflow result.`,
 	}
 	c.hasOnce = func() bool { return cmd.Flags().Changed("idempotency-key") }
 	cmd.Flags().BoolVarP(&c.follow, "follow", "f", false, "print a query's reply and then each new one, a line each, until interrupted")
-	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies, or at a run's end; for a coverage query: print a page of this many items")
+	cmd.Flags().UintVar(&c.limit, "limit", 0,
+		"with --follow: exit after this many replies, or at a run's end; for a coverage query: print a page of this many items")
 	cmd.Flags().StringVar(&c.after, "after", "", "for a coverage query: the cursor to continue from, found as next in the last item of a page")
 	cmd.Flags().StringVar(&c.once, "idempotency-key", "", "a repeat of the command with this value gets the first reply, and does not run again")
 	return cmd

@@ -201,7 +201,8 @@ func (a *app) printRuns(runs []listedRun) error {
 }
 
 func (a *app) workflowShow() *cobra.Command {
-	return base.Command("show SERVICE KEY", "Show a run with its arguments, steps, results and errors, and the key's past runs", a.withWorkflows(a.showRun))
+	return base.Command("show SERVICE KEY", "Show a run with its arguments, steps, results and errors, and the key's past runs",
+		a.withWorkflows(a.showRun))
 }
 
 // stepDetails returns the results of steps and the last errors of open tasks, by the steps' indexes.

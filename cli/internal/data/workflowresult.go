@@ -20,7 +20,8 @@ func (a *app) workflowResult() *cobra.Command {
 	cmd := base.Command("result SERVICE KEY", "Wait until a run has ended, and print its result", nil)
 	cmd.RunE = a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
 		if cmd.Flags().Changed("timeout") {
-			late := base.Failf(base.ExitTimeout, "raise --timeout, or leave it out to wait without a limit", "the run has not ended within %v", a.Timeout)
+			late := base.Failf(base.ExitTimeout, "raise --timeout, or leave it out to wait without a limit",
+				"the run has not ended within %v", a.Timeout)
 			var stop context.CancelFunc
 			ctx, stop = context.WithTimeoutCause(ctx, a.Timeout, late)
 			defer stop()
