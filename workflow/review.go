@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -58,10 +59,25 @@ func (v review) warnOfUnreadFailures() {
 		if s.Progress != record.StepFailed || s.Seen.Read {
 			continue
 		}
-		if s.Index >= v.replay.UndoFrom || v.replay.Exhausted == nil && v.Store.Unexpected(s) {
-			v.turn.warnOfDropped(s.Problem(v.Tx))
+		if s.Index >= v.replay.UndoFrom || v.replay.Exhausted == nil && v.isExhausted(s) {
+			v.warnOfUnread(s)
 		}
 	}
+}
+
+func (v review) warnOfUnread(s *record.Step) {
+	problem := s.Problem(v.Tx)
+	if s.Kind != record.BranchStep && s.In == nil {
+		v.turn.warnOfDropped(problem)
+	} else if !errors.Is(problem, ErrCanceled) {
+		v.Store.Notice(record.DoubtfulRun, "failure", "has not waited for %v, which failed with %s: %.300s. Wait for each step whose failure matters",
+			s, problem.Code, problem.Detail)
+	}
+}
+
+// isExhausted reports whether a step has run out of tries, or is a branch that has failed for that reason.
+func (v review) isExhausted(s *record.Step) bool {
+	return v.Store.Unexpected(s) || v.replay.Diagnosis().ExhaustedBranch(s) != nil
 }
 
 // warnOfFailedCleanUp warns if the ended function has ignored that a step ran out of tries, in an Undo function or after a
@@ -78,8 +94,14 @@ func (v review) warnOfFailedCleanUp() {
 // warnOfUnnoticedFailures follows a call of the function that has stopped at a wait.
 func (v review) warnOfUnnoticedFailures() {
 	for _, s := range v.replay.Steps {
-		if s.Progress == record.StepFailed && !s.Seen.Sighted {
+		switch {
+		case s.Progress != record.StepFailed, s.Seen.Sighted:
+		case s.Kind != record.BranchStep:
 			v.turn.warnIfUnnoticed(s)
+		case !s.Seen.Read:
+			if exhausted := v.replay.Diagnosis().ExhaustedBranch(s); exhausted != nil {
+				v.turn.warnIfUnnoticed(exhausted)
+			}
 		}
 	}
 }

@@ -45,7 +45,7 @@ func describeTimeout(run record.Run, key []byte) string {
 func stepsAtDeadline(run record.Run) []*record.Step {
 	h := run.Header
 	open := slices.DeleteFunc(run.Store.LoadSteps(), func(s *record.Step) bool {
-		return s.Kind == record.FirstStep || s.Began > h.TimedOut || s.Done() && s.Ended < h.TimedOut
+		return s.Kind == record.FirstStep || s.Kind == record.BranchStep || s.Began > h.TimedOut || s.Done() && s.Ended < h.TimedOut
 	})
 	awaited := h.WaitingAtDeadline()
 	if i := slices.IndexFunc(open, func(s *record.Step) bool { return s.Index == awaited }); i >= 0 {

@@ -19,6 +19,7 @@ func (t *turn) warnIfUnnoticed(s *record.Step) {
 		return awaited != nil && (awaited.Kind == record.TimerStep || awaited.Kind == record.SignalStep || awaited.Kind == record.ChildStep && s.Kind != record.ChildStep)
 	}
 	if s.Progress == record.StepFailed && t.Header.State == record.Running && t.Store.Unexpected(s) && slices.ContainsFunc(t.Header.Waiting, mayLast) {
+		t.Store.LinkBranches(s)
 		t.Store.Notice(record.DoubtfulRun, "unnoticed", "waits for something else, and has not noticed that %v has run out of tries. "+
 			"No retry reaches that step until the run fails: if it is urgent, do its work by hand", s)
 	}

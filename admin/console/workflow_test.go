@@ -105,6 +105,33 @@ func TestConsoleWorkflowListsPastRuns(t *testing.T) {
 	p.until("no button acts on the present run", `!document.body.innerText.includes("Free the key")`)
 }
 
+func TestConsoleWorkflowGroupsStepsByBranch(t *testing.T) {
+	needBrowser(t)
+	t.Parallel()
+	type none = struct{}
+	trip := workflow.Workflow[none, none]{Service: "trips", Name: "trip"}
+	trips := workflow.Service("trips", trip.By(func(w *workflow.Run, _ none) (none, error) {
+		train := workflow.Go(w, "train", func() (none, error) {
+			w.Undo(func() error { return w.After(time.Hour).Err() })
+			return workflow.Go(w, "seat", func() (none, error) { return none{}, errors.Join(w.After(0).Err(), errors.New("sold out")) }).Wait()
+		})
+		workflow.Go(w, "hotel", func() (none, error) { return w.After(time.Hour).Wait() })
+		return train.Wait()
+	}))
+	n := openNode(t, ringcore.Config{Name: "n1", Partitions: 8, WithoutKV: true, Services: []ringcore.Service{trips}})
+	ask(t, n, "v1/services/trips/trip/a", "{}")
+	const steps = `[aria-label="Steps"] tbody tr`
+	p := openBrowser(t).open(t, url(n)+"#/run?service=trips&key=a")
+	p.has(steps+":nth-child(2)", "sold out")
+	p.has(steps+":nth-child(4) .in-branch", "timer (undo)")
+	p.has(steps+":nth-child(5)", "hotel")
+	p.count(steps+" .in-branch", 4)
+	p.accessible("branches")
+	p.click(find("button", "Skip an Undo…"))
+	p.click(find("button", "Skip an Undo of the run"))
+	p.has("main", "The run has failed")
+}
+
 // TestConsoleWorkflow lists runs, watches one take its steps, cancels it, kills another, and repairs those of an outage.
 func TestConsoleWorkflow(t *testing.T) {
 	needBrowser(t)

@@ -107,6 +107,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: work.Capability, Newest: 1},
 		{Name: work.TimeoutCapability, Newest: 1},
 		{Name: runcalls.ExecutionsCapability, Newest: 1}, // also without workflows: else cancels would not last beside such a member
+		{Name: runcalls.BranchesCapability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},
 		{Name: membercaps.LogReplacement, Newest: 1},

@@ -23,6 +23,7 @@ var costs = map[string]string{
 	"workflow-timeout=1":   "a workflow with a Timeout cannot start runs",
 
 	"workflow-executions=1": "Begin and Only fail, a replaced run leaves nothing, and a cancel interrupts one wait despite StopOnCancel",
+	"workflow-branches=1":   "a run is held when it calls workflow.Go",
 }
 
 // cost says what a hold that excludes f costs.

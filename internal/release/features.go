@@ -90,4 +90,5 @@ var Features = []Feature{
 	{10, "leader-calls", 1, Harmless, "expect the calls of Internal commands by WhileLeading to fail"},
 	{10, "workflow-executions", 1, Stored, "let the messages and timers of Begin and Only run, and let the cancelled runs with StopOnCancel " +
 		"end. Expect Begin and Only to fail, and past runs to be unreadable"},
+	{10, "workflow-branches", 1, Stored, "let the runs with branches finish. Release 9 would hold them until the next upgrade"},
 }

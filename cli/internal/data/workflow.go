@@ -45,7 +45,7 @@ type runStep struct {
 	Awaited, Canceled, Undoes bool
 	Began, Due, Ended         time.Time
 	Batch                     *batchStatus
-	Tries                     int
+	Tries, Branch             int
 	LastError                 string `json:"last_error"`
 }
 
@@ -299,9 +299,9 @@ func (a *app) printRun(run *runStatus, details map[int]string) error {
 		return nil
 	}
 	var rows base.Rows
-	for i := range run.Steps {
+	for i, depth := range byBranch(run.Steps) {
 		s := &run.Steps[i]
-		rows.Add(i+1, s.kindText(), base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome()+details[i]+s.progress())
+		rows.Add(i+1, strings.Repeat("| ", depth)+s.kindText(), base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome()+details[i]+s.progress())
 	}
 	fmt.Fprintln(a.Out)
 	return base.PrintTable(a.Out, "STEP KIND NAME KEY BEGAN TIME OUTCOME", rows, "BEGAN")

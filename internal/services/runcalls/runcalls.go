@@ -45,6 +45,9 @@ const (
 // ExecutionsCapability says that all members take calls that name an execution, keep past runs, and obey StopOnCancel.
 const ExecutionsCapability = "workflow-executions"
 
+// BranchesCapability says that all members replay the branches of workflow.Go.
+const BranchesCapability = "workflow-branches"
+
 // NeedsExecutions reports whether a method of a service with workflows is one that came with that capability.
 func NeedsExecutions(method string) bool {
 	return method == Disown || method == DisownAll || strings.HasSuffix(method, BeginSuffix) || strings.HasSuffix(method, OnlySuffix)

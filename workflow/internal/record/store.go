@@ -311,6 +311,9 @@ func (st *Store) LoadSteps() []*Step {
 	if st.tx.Err() != nil {
 		return nil
 	}
+	if st.header.Course.Branches {
+		linkBranches(steps)
+	}
 	return steps
 }
 

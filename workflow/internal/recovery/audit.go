@@ -28,20 +28,24 @@ func (p Planner) audit() audit {
 func (a audit) fits() bool { return a.replay.Stopped == replay.NotStopped && a.failure != nil }
 
 // effects yields each step that may have taken effect, and whether an Undo of its own has reversed that. An Undo belongs
-// to the first step after its registration that can have an effect.
+// to the first step of its branch after its registration that can have an effect, or that begins a branch.
 func (a audit) effects() iter.Seq2[*record.Step, bool] {
 	return func(yield func(*record.Step, bool) bool) {
-		previous := -1
+		undos := slices.Concat(a.replay.Undos, a.replay.CalledUndos)
+		paired := make(map[int32]int) // by branch, the steps that it had taken after the last such step
 		for _, s := range a.forward {
-			if !a.acts(s) {
+			if !a.acts(s) && s.Kind != record.BranchStep {
 				continue
 			}
-			reverses := func(u replay.Undo) bool { return previous < u.Before && u.Before <= s.Index && a.hasWorked(u) }
-			undone := a.fits() && slices.ContainsFunc(a.replay.Undos, reverses)
-			if !a.leftNothing(s) && !yield(s, undone) {
+			from := paired[s.Branch]
+			paired[s.Branch] = s.Index + 1
+			reverses := func(u replay.Undo) bool {
+				return u.Branch == s.Branch && from <= u.Before && u.Before <= s.Index && a.hasWorked(u)
+			}
+			undone := a.fits() && slices.ContainsFunc(undos, reverses)
+			if a.acts(s) && !a.leftNothing(s) && !yield(s, undone) {
 				return
 			}
-			previous = s.Index
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (c Canceler) cancelStep(s *record.Step) {
 	case record.TimerStep:
 		c.Tx.Cancel(c.Header.Tag(s))
 		c.Store.Settle(s, nil, typed.ErrCanceled)
-	case record.SignalStep, record.FirstStep:
+	case record.SignalStep, record.FirstStep, record.BranchStep:
 		c.Store.Settle(s, nil, typed.ErrCanceled)
 	}
 }

@@ -8,6 +8,8 @@
 // [Replay.Await] ends the call at a step without an outcome. The matcher holds a run whose code does not fit its
 // journal, the [Judge] picks the winner of a workflow.Run.First, and the [Checker] looks for nondeterminism in tests.
 //
+// A function may begin branches, which are coroutines: see branch.go. A call without them passes through none of the branch files.
+//
 // [Replay.Execute] calls the function on a goroutine of its own, and waits for it. With Workflow.Resident that
 // goroutine may stay blocked between turns, and the node's vnode host then owns it: see resident.go. The package knows
 // nothing of schedules, or of how a retry is planned.

@@ -46,10 +46,10 @@ type onceHandler struct {
 
 func (h onceHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	r := h.run
-	if !r.calling() || r.Stopped != NotStopped {
+	if !r.calling() || r.Stopped != NotStopped || r.branches != nil && r.branches.dropping {
 		return false
 	}
-	isNew := r.inLocal || r.position >= r.Header.Course.Logged
+	isNew := r.callback == inLocal || r.position >= r.Header.Course.Logged
 	return isNew && h.inner().Enabled(ctx, level)
 }
 

@@ -32,7 +32,7 @@ func (r *Replay) FansOut(s *record.Step) bool {
 //
 // A cancel must not wait for room, and the function can see it only at a wait. So the steps up to there end without starting.
 func (r *Replay) WaitForRoom(s *record.Step) error {
-	if !r.Header.CancelPending() || r.Undoing {
+	if !r.Header.CancelPending() || r.Compensates() {
 		r.LacksRoom = true
 		r.Interrupt(Yields)
 	}

@@ -16,7 +16,8 @@ const maxItems = 5; // of the running items of a batch: those that were due firs
 const serviceOf = (app) => app.params.get("service") ?? "";
 const keyOf = (app) => app.params.get("key") ?? "";
 const executionOf = (app) => app.params.get("execution"); // set on the page of a past run
-const inUndo = (run) => !run.ended && (run.steps?.at(-1)?.undoes || run.reason?.startsWith("Undo function"));
+const isUndoing = (s, i, steps) => s.undoes && (!s.ended || (!s.branch && i === steps.length - 1));
+const inUndo = (run) => !run.ended && (run.steps?.some(isUndoing) || /^(in the branch ".*", )?Undo function/.test(run.reason));
 
 const methodPath = (app, verb) => pathOf(serviceOf(app), "workflow." + verb, keyOf(app));
 const isRetrying = (s) => !s.ended && (s.next_try || s.batch?.retrying > 0 || s.batch?.paused_until);
@@ -166,16 +167,29 @@ function timeline(app, run) {
   const steps = stepsOf(app, run);
   const first = app.params.has("all") ? 0 : Math.max(0, steps.length - maxSteps);
   const columns = [{ title: "#", num: true }, { title: "Step" }, { title: "Began" }, { title: "Time", num: true }, { title: "Tries", num: true }, { title: "Timeline" }, { title: "Outcome" }];
-  const row = (s, i) => {
+  const row = ({ i, depth }) => {
+    const s = steps[i];
     const [kind, word] = progress(run, s);
     return { key: String(i), cells: [
-      i + 1, h("span", { class: "call" }, stepName(s), stepArguments(app, i)), h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
+      i + 1, h("span", { class: depth > 0 ? "call in-branch" : "call", style: { "--depth": depth } }, stepName(s), stepArguments(app, i)),
+      h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
       s.tries ?? "–", bar(s, kind, steps[first].began, run.ended),
       h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, run.step_results?.[i])), runningTries(s), failedTries(s)),
     ] };
   };
   return card("Steps", first > 0 && button("Show " + plural(first, "earlier step"), () => app.go({ all: 1 }), "small"),
-    steps.length === 0 ? empty("It has taken none.") : table("Steps", columns, steps.slice(first).map((s, i) => row(s, first + i)), { cards: true }));
+    steps.length === 0 ? empty("It has taken none.") : table("Steps", columns, byBranch(steps, first).map(row), { cards: true }));
+}
+
+/** byBranch orders the steps from first on, and their branches, so that a branch's steps follow the one that begins it. */
+function byBranch(steps, first) {
+  const of = Array.from({ length: steps.length + 1 }, () => []); // by the number of the step that began the branch
+  steps.forEach((s, i) => of[s.branch ?? 0].push(i));
+  const visit = (branch, depth) => of[branch].flatMap((i) => {
+    const inner = visit(i + 1, depth + 1);
+    return i >= first || inner.length > 0 ? [{ i, depth }, ...inner] : [];
+  });
+  return visit(0, 0);
 }
 
 function pastRuns(app) {
