@@ -20,7 +20,7 @@
 //
 //   - [Do] runs a task (an activity), such as a call to another system.
 //   - [Call] runs a command: a method of a Ringcore service that changes the state of one key atomically.
-//   - [Child] runs another workflow.
+//   - [Child] runs another workflow, and [Go] a branch of this one.
 //   - [Local] and [Update] call a quick function, and record its result.
 //   - [Run.After] starts a timer, and [Signal.Next] receives a signal. [Signal.Poll] takes one only if it has arrived.
 //

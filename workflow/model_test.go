@@ -68,6 +68,7 @@ const (
 	opPoll                       // polls before and after it has sent its own run a signal
 	opFinished                   // three tasks at once, in the order of their ends
 	opStopChild                  // cancels a child with StopOnCancel that ignores all errors
+	opBranches                   // a pool of N-1 branches that share a sum, beside one that is undone
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled
@@ -279,6 +280,8 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		return op.runNumbered(w, childKey(w.Key(), i))
 	case opRemote, opRemoteEach, opCancelRemote, opOnce:
 		return op.runOnWorker(w, i)
+	case opBranches:
+		return op.runBranches(w)
 	case opNamed:
 		return op.runNamed(w, childKey(w.Key(), i)+" named")
 	case opKillAndBegin:
@@ -402,7 +405,7 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			undos = slices.Insert(undos, 0, -op.N)
 			m.ledger = append(m.ledger, op.N)
 			n = len(m.ledger)
-		case opTask, opFanOut, opTaskWins, opOutage, opHeartbeat, opReplaceChild, opRemote, opRemoteEach, opCancelRemote, opOnce:
+		case opBranches, opTask, opFanOut, opTaskWins, opOutage, opHeartbeat, opReplaceChild, opRemote, opRemoteEach, opCancelRemote, opOnce:
 			n = 2 * op.N
 		case opLoop:
 			n = (op.N - 1) / roundsPerJournal

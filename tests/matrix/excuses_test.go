@@ -34,6 +34,8 @@ var excuses = []excuse{
 	{"90", []string{"workers", "limits"}, []symptom{isRepeated}, holding("task-workers")},
 	// It assumes that a worker asks for the task, and release 8 refuses workers.
 	{"63", []string{"workers", "limits"}, []symptom{isLate}, holding("task-workers")},
+	// It assumes release 10 or later, and the hold stands for release 9.
+	{"93", []string{"branches"}, []symptom{isLate}, holding("workflow-branches")},
 	// It assumes that no operator retries the task.
 	{"91", []string{"tasks", "workers"}, []symptom{isDoubled}, func(tr *trial, c complaint) bool {
 		return strings.Contains(c.text, "runs at most once") && tr.hasRow("park and retry")

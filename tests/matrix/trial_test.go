@@ -70,6 +70,7 @@ var workloads = []struct {
 	{"tasks", newTasks},
 	{"workers", newRemoteTasks},
 	{"workflows", newOrders},
+	{"branches", newTrips},
 	{"memory", newMeter},
 	{"limits", newLimits},
 	{"schedules", newSchedule}, // the last, since its judge waits for the next minute

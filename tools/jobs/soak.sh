@@ -20,6 +20,10 @@ job-workflows() { ## random programs of steps end as a model says, through fault
 	seeds "${ROUNDS:-300}" ./workflow TestRandomProgramsEndAsTheModelSays
 }
 
+job-branches() { ## random programs whose branches share variables are never held, through signals, cancels, backlogs, faults and retries; ROUNDS=300 seeds
+	seeds "${ROUNDS:-300}" ./workflow TestRandomBranchesAreNeverHeld
+}
+
 job-limits() { ## tenants that hang, fail and pause, through random faults: limits hold at the provider, and healthy tenants go on; ROUNDS=300 seeds
 	seeds "${ROUNDS:-300}" ./tests/applications TestRandomFaultsKeepLimitsAndHealthyGroupsGoing
 }

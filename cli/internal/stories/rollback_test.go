@@ -116,7 +116,7 @@ func TestRollbackCheckCountsTheRunsWithADeadline(t *testing.T) {
 	const check = "cluster rollback-check --to 8"
 	napStory(t, 1, func(_ *testing.T, s *site) {
 		s.ok("call naps nap plain")
-		s.ok(check, "is possible", "--hold task-workers=0,workflow-timeout=0,worker-timeout=0,workflow-executions=0", "SendOrStart")
+		s.ok(check, "is possible", "--hold task-workers=0,workflow-timeout=0,worker-timeout=0,workflow-executions=0,workflow-branches=0", "SendOrStart")
 		s.ok("call naps timed timed")
 		s.exits(base.ExitRefused, check, "workflow-timeout: release 8 cannot handle 1 of")
 		s.ok("cluster rollback-check --to 9", "a rollback to release 9 is possible")
