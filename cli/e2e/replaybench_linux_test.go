@@ -26,7 +26,8 @@ func TestReplayBench(t *testing.T) {
 	testenv.Bench(t, "replay")
 	t.Setenv(lots.FlowsEnv, "1")
 	runRows(t, map[string]func(*lotsCluster){
-		"steps": benchSteps, "signals": benchSignals, "arguments": benchArguments, "short": benchShortRuns, "waiting": benchWaitingResidents,
+		"steps": benchSteps, "signals": benchSignals, "arguments": benchArguments, "branches": benchBranches,
+		"short": benchShortRuns, "waiting": benchWaitingResidents,
 	})
 }
 
@@ -95,6 +96,25 @@ func benchSignals(c *lotsCluster) {
 
 func benchArguments(c *lotsCluster) {
 	c.compareWithShortRuns("of 100 tasks with arguments of 250 kB", lots.Pages, lots.Plan{Steps: 100, Bytes: pageBytes, Padding: strings.Repeat("x", 250_000)})
+}
+
+func benchBranches(c *lotsCluster) {
+	const jobs, runs = 200, 3
+	ctx, on := c.t.Context(), typed.Client(c.clients[0])
+	runsOf := func(flow workflow.Workflow[int, int]) costed {
+		return costed{cpu: c.cpu, load: func() int {
+			for range runs {
+				key := strconv.FormatInt(lastRun.Add(1), 10)
+				c.must(flow.Start(ctx, on, key, jobs))
+				if steps, err := flow.Result(ctx, on, key); steps != 3*jobs {
+					c.t.Fatalf("run %s has done %d steps: %v", key, steps, err)
+				}
+			}
+			return runs
+		}}
+	}
+	ratio, costs := c.compareCPU(runsOf(lots.Pool), runsOf(lots.Family))
+	bar(c.t, ratio <= 1.5, "CPU of %d resident branches of three tasks, eight at a time, to as many children: %s; goal 1.5", jobs, costs)
 }
 
 // benchShortRuns allows 5 % for noise, as make bench NAME=release does.

@@ -133,7 +133,7 @@ job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, Post
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
 }
 
-job-replay() { ## CPU of a step in long resident runs against short ones, and their memory; needs Linux; ONLY=steps,signals,arguments,short,waiting ROUNDS=5 COUNT=100000
+job-replay() { ## CPU of a step in long resident runs against short ones, and their memory; needs Linux; ONLY=steps,signals,arguments,branches,short,waiting ROUNDS=5 COUNT=100000
 	build-lots
 	if [[ ${ONLY:-short} = *short* ]]; then
 		build-released-lots

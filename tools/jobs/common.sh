@@ -91,5 +91,5 @@ build-released-lots() {
 	checkout "$release"
 	copy-into "$release" internal/testkit/lots
 	copy-into "$release" tools/bench/lots
-	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-lots" ./tools/bench/lots
+	"$GO" build -C "$work/$release" -trimpath -tags released -o "$RINGCORE_TEST_PROGRAMS/released-lots" ./tools/bench/lots
 }

@@ -44,7 +44,8 @@ var (
 // Flows returns their service.
 func Flows() ringcore.Service {
 	onIncrement := func(_ context.Context, _ typed.Run, j Job) (Job, error) { return j.next(), nil }
-	return workflow.Service("flows", append(residentFlows(), Count.By(onCount), Await.By(onAwait), increment.By(onIncrement), wake)...)
+	parts := append(residentFlows(), branchFlows()...)
+	return workflow.Service("flows", append(parts, Count.By(onCount), Await.By(onAwait), increment.By(onIncrement), wake)...)
 }
 
 func onCount(w *workflow.Run, j Job) (_ Job, err error) {
