@@ -1,4 +1,4 @@
-// Recipes has five patterns for workflows, each in a file and a service of its own.
+// Recipes has six patterns for workflows, each in a file and a service of its own.
 package main
 
 import (
@@ -20,7 +20,7 @@ type outside = func(ctx context.Context, run typed.Run, what string) (none, erro
 
 func main() {
 	standIn := partner{do: logOnly[string], undo: logOnly[string]}
-	services := []ringcore.Service{reports(logOnly), digests(logOnly), texts(logOnly), exports(logOnly), shop(standIn, standIn)}
+	services := []ringcore.Service{reports(logOnly), digests(logOnly), texts(logOnly), exports(logOnly), imports(logOnly, logOnly), shop(standIn, standIn)}
 	cli.Program{
 		Config:  ringcore.Config{Services: services, WithoutKV: true},
 		Handler: func(n *ringcore.Node) http.Handler { return shopHandler(n) },
