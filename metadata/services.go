@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/internal/membercaps"
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -114,6 +115,7 @@ func (s *State) Services() []Service {
 	for name, count := range s.Ring.Policy.Services {
 		replicas[name] = count.N
 	}
+	delete(replicas, builtin.Permits)
 	members := slices.Sorted(maps.Keys(inventories))
 	var all []Service
 	for _, name := range slices.Sorted(maps.Keys(replicas)) {

@@ -136,7 +136,8 @@ func (s *State) register(services map[string]int) (changed bool, err error) {
 // removeService unregisters a service. Each member deletes its data when it learns of that, and says so in
 // its Inventory. Until then, what it has declared about the service does not count.
 func (s *State) removeService(name string) error {
-	if _, known := s.Service(name); !known {
+	_, listed := s.Ring.Policy.Services[name] // a built-in service is only there
+	if _, known := s.Service(name); !known && !listed {
 		return notRegistered(name)
 	}
 	delete(s.editPolicy().Services, name)

@@ -13,7 +13,7 @@ import "github.com/ringcore/ringcore/internal/services/taskcall"
 // The limit stays in force during a deploy, when the task is renamed with [Method.Formerly], when nodes join or leave,
 // and when the number of partitions changes. AtOnce also holds during a network failure: a node that has lost contact
 // with the cluster for ten seconds cancels its running tries, and only after that do other nodes start tries to replace
-// them.
+// them. Partition 0 counts the tries, so no task with a Limit starts while most replicas of that partition are down.
 //
 // The actual rate is slightly below PerSecond. As a margin for tries that start late, Ringcore leaves a part of each
 // second unused: 20 ms, plus one network round trip between the nodes. Even so, if a node or a network link is slow,

@@ -89,8 +89,7 @@ type Task[A, R any] struct {
 	// Retry. It is 30 seconds if zero, and cannot be less. A worker that reaches no node cancels the function ten seconds
 	// earlier. So a longer time lets a try outlast a longer outage, and delays the retry if the worker has died.
 	//
-	// Timeout still applies. Under a Limit.AtOnce, a worker that reaches no node cancels the function after about ten seconds,
-	// whatever the WorkerTimeout. A try keeps the value with which it has begun. The option has no effect on a task that runs on
+	// Timeout still applies. A try keeps the value with which it has begun. The option has no effect on a task that runs on
 	// the nodes, or until all nodes have the capability worker-timeout.
 	WorkerTimeout time.Duration
 	Retry         Retry

@@ -51,6 +51,7 @@ type poller struct {
 	metRelease9 time.Time // when a node has last refused a field that release 9 lacks
 	notRemote   []string  // the tasks of work.Assignment.NotRemote that have been logged
 	outage      outage
+	trips       trips
 }
 
 // outage is a series of failed polls.
@@ -167,7 +168,7 @@ func (p *poller) poll(ctx context.Context, free int) error {
 		err = ctx.Err()
 	}
 	isOver := func(t work.Try) bool { return time.Since(sent) >= work.Duration(t.LeaseMS) }
-	if err == nil && slices.ContainsFunc(assigned.Tries, isOver) {
+	if err == nil && (slices.ContainsFunc(assigned.Tries, isOver) || p.trips.isLate(assigned.Tries, time.Since(sent))) {
 		err = errLate
 	}
 	if err != nil {

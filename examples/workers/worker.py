@@ -145,13 +145,18 @@ def serve(endpoint, service, functions):
     signal.signal(signal.SIGTERM, lambda *_: signals.append(monotonic()))
     grace_end = lambda: signals[0] + GRACE if signals else float("inf")
     offer = {"worker": f"{socket.gethostname()}-{os.getpid()}", "tasks": list(functions), "slots": 1}
-    lost, first_refusal = [], None
+    lost, first_refusal, trips = [], None, [0, 0, 0]
     while not signals or lost and monotonic() < grace_end():
         poll, sent = offer | {"free": 0 if signals else 1, "id": secrets.token_hex(8), "lost": lost}, monotonic()
         try:
             tries = post(url + "/poll", poll, 20, "tries")["tries"]
             if any(monotonic() > sent + attempt["lease_ms"] / 1000 for attempt in tries):
                 raise Unanswered("the answer to a poll has come too late")
+            if tries and "start_ms" in tries[0]:
+                late, usual = monotonic() - sent - tries[0]["start_ms"] / 1000, min(*trips, 2)
+                trips = trips[1:] + [max(late + 0.25, 0)]
+                if late > usual:
+                    raise Unanswered("a try under a rate has come too late")
         except Unanswered as error:
             print(error, file=sys.stderr)
             lost = lost[:8] + (lost[8:] + [poll["id"]])[-8:]

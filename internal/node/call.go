@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -117,7 +118,7 @@ func (n *Node) servingTo(service string) (*core, error) {
 	if why := c.registry.refuse(c.self.ID, wire.ServiceID(service)); why != "" {
 		return nil, wire.Errorf(wire.Unavailable, "%s", why)
 	}
-	if _, ok := c.vnodes().Service(wire.ServiceID(service)); !ok {
+	if _, ok := c.vnodes().Service(wire.ServiceID(service)); !ok || service == builtin.Permits {
 		var known []string
 		for _, s := range c.vnodes().Services() {
 			known = append(known, s.Name)

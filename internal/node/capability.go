@@ -103,7 +103,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: calltrace.StateVersion},
 		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
-		{Name: permits.Capability, Newest: 1},
+		{Name: permits.Capability, Newest: permits.RecordsVersion},
 		{Name: work.Capability, Newest: 1},
 		{Name: work.TimeoutCapability, Newest: 1},
 		{Name: runcalls.ExecutionsCapability, Newest: 1}, // also without workflows: else cancels would not last beside such a member

@@ -58,6 +58,7 @@ type core struct {
 	brake    brake
 	tries    *tries.Table
 	permits  *permits.Broker
+	home     permitHome
 	workers  *exchange.Exchange
 	tally    tally.Board
 	indexes  *indexes.Keeper
@@ -120,6 +121,7 @@ func (c *core) close() error {
 		c.tries.Close() // while their outcomes can still be stored
 		c.workers.Close()
 		c.permits.Close()
+		c.home.older.close()
 	}
 	c.tasks.Stop()
 	c.cancel()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -176,8 +177,15 @@ func (r *registry) refuse(node ring.NodeID, service uint32) string {
 	return ""
 }
 
-// refuseRequest answers req if this node does not run its service, or its sender holds a removed one's data.
+var permitsID = wire.ServiceID(builtin.Permits)
+
+// refuseRequest answers req if this node does not run its service, or its sender holds a removed one's data. To clients, the
+// built-in service does not exist.
 func (r *registry) refuseRequest(req *dataplane.Request) bool {
+	if req.From == "" && req.Service == permitsID {
+		req.Reply(wire.BadRequest, r.c.epoch(), []byte("unknown service"))
+		return true
+	}
 	k := r.known()
 	gap := k.gaps[req.Service]
 	if gap == nil || !slices.Contains(gap.Missing, r.c.self.ID) && !slices.Contains(gap.stale, req.From) {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
@@ -86,7 +87,7 @@ func (c *core) open(first *metadata.State) error {
 	fresh := first != nil && c.n.id.ClusterID != c.clusterID // else only the metadata is new
 	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
 	c.followDeaths()
-	c.openTries(first == nil)
+	c.openTries(first)
 	if c.n.cfg.AcceptLoss {
 		c.awaitLoneElection()
 	}
@@ -116,6 +117,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchSeeds)
 	c.tasks.Go(c.watchState)
 	c.tasks.Go(c.followPolicy)
+	c.tasks.Go(c.home.follow)
 	c.tasks.Go(c.watchStorage)
 	c.tasks.Go(func() { c.watchFiles(folder) })
 	c.tasks.Go(c.watchTransfers)
@@ -272,7 +274,7 @@ func (c *core) openFiles(q int) int {
 }
 
 func (c *core) openHost(fresh bool) (*host.Manager, error) {
-	services := c.n.cfg.Services
+	services := append(slices.Clip(c.n.cfg.Services), c.permits.Service())
 	if !c.n.cfg.WithoutKV {
 		store := kv.WithRing(kv.Service(0, c.self.ID, c.siblings), c.meta.Ring)
 		services = append([]vnodes.Service{kv.WithExact(store, c.exact)}, services...)
@@ -425,6 +427,7 @@ func (c *core) openView() {
 		AwaitedLead:    c.awaitedLead,
 		ForeignWarning: c.foreignWarning,
 		SplitOff:       c.isSplitOff,
+		OlderPermits:   c.home.older.serve,
 	})
 }
 

@@ -18,6 +18,7 @@ var costs = map[string]string{
 	"metadata=8":           "one service in trouble stops backups, the archive and a standby's import for all services",
 	"metadata=9":           "unknown-fields cannot be set",
 	"service-watermarks=1": "no service's tombstones are collected while one service is lacking",
+	"task-limits=2":        "limits work as in release 9: a cut of 10 s cancels a limited try on a worker, and several faults at once can exceed a limit",
 	"task-workers=1":       "workers are refused, so remote tasks wait, and a task with a Queue cannot be started",
 	"worker-timeout=1":     "a silent worker's try is given up after 30 s despite a WorkerTimeout, and its late success is dropped",
 	"workflow-timeout=1":   "a workflow with a Timeout cannot start runs",

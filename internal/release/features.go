@@ -25,6 +25,9 @@ const (
 	removeRuns  = "wait until each has called Restart, or has ended and was removed by its Keep or by ringcore workflow free"
 )
 
+// storedPermits is the capability whose Stored counts no calls, but is 1 while the permits of tasks are records.
+const storedPermits = "task-limits"
+
 // Features has all of Ringcore's own capabilities, oldest first. A new capability, or a new version of one, needs a row.
 var Features = []Feature{
 	{1, "backup", 1, Harmless, ""},
@@ -87,6 +90,7 @@ var Features = []Feature{
 	{9, "workflow-timeout", 1, Stored, "let the runs with a Timeout end, and free those that have failed after their timeout"},
 
 	{10, "worker-timeout", 1, Stored, "let the tries that have begun with a WorkerTimeout finish"},
+	{10, storedPermits, 2, Stored, "restart a node with --hold task-limits=1, which removes them, and check again"},
 	{10, "leader-calls", 1, Harmless, "expect the calls of Internal commands by WhileLeading to fail"},
 	{10, "workflow-executions", 1, Stored, "let the messages and timers of Begin and Only run, and let the cancelled runs with StopOnCancel " +
 		"end. Expect Begin and Only to fail, and past runs to be unreadable"},

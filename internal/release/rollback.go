@@ -54,7 +54,7 @@ func Judge(to int, useOf func(capability string) Use) Rollback {
 		if f.Advice != "" && f.Effect != Stored {
 			r.Advice = append(r.Advice, f.Advice)
 		}
-		hold := fmt.Sprintf("%s=%d", f.Name, Supported(to, f.Name))
+		hold := fmt.Sprintf("%s=%d", f.Name, f.heldAt(to))
 		if f.Effect != Harmless {
 			r.Costs = append(r.Costs, "under "+hold+", "+f.cost())
 		}
@@ -63,7 +63,7 @@ func Judge(to int, useOf func(capability string) Use) Rollback {
 		}
 		use := useOf(f.Name)
 		r.Holds = append(r.Holds, hold)
-		r.Held = r.Held && use.Offered <= Supported(to, f.Name)
+		r.Held = r.Held && use.Offered <= f.heldAt(to)
 		if o, found := f.obstacle(to, use); found {
 			r.Obstacles = append(r.Obstacles, o)
 		}
@@ -75,12 +75,23 @@ func Judge(to int, useOf func(capability string) Use) Rollback {
 	return r
 }
 
+// heldAt returns the version of the hold that keeps f from preventing a rollback to a release.
+func (f Feature) heldAt(to int) int {
+	if f.Name == storedPermits { // its first version is harmless, and without that a Limit would hold only for each node
+		return 1
+	}
+	return Supported(to, f.Name)
+}
+
 func (f Feature) obstacle(to int, use Use) (_ Obstacle, found bool) {
 	o := Obstacle{Capability: f.Name}
 	switch supported := Supported(to, f.Name); {
 	case f.Effect == Permanent && use.InUse > supported:
 		o.Kind = kindPermanent
 		o.Text = fmt.Sprintf("the cluster uses version %d for good, and release %d supports %d", use.InUse, to, supported)
+	case f.Name == storedPermits && use.Stored > 0:
+		o.Kind = kindStored
+		o.Text = fmt.Sprintf("release %d does not know the records of permits, and could exceed a Limit: %s", to, f.Advice)
 	case f.Effect == Stored && use.Stored > 0:
 		o.Kind = kindStored
 		o.Stored = use.Stored

@@ -125,18 +125,21 @@ func TestTimeLimitsDoNotCountTheWayToTheWorker(t *testing.T) {
 	}
 }
 
-func TestLimitAtOnceShortensTheLeaseButNotTheWorkerTimeout(t *testing.T) {
+func TestLimitedTryKeepsItsPermitForItsWorkerTimeout(t *testing.T) {
 	story(t, 3, job{WorkerTimeout: 2 * time.Minute, Limit: typed.Limit{AtOnce: 1}}, func(s *shop) {
 		w := s.worker(worker.Config{}, s.until(nil))
 		s.order("k", order{Args: "k"})
 		s.awaitRunning(1)
 		s.worker(worker.Config{}, s.takes(0))
 		w.Isolate()
-		time.Sleep(12 * time.Second)
-		if _, running, _ := s.read(); running > 0 {
-			s.t.Fatal("the function has outlasted the lease of its permit")
+		time.Sleep(108 * time.Second)
+		if _, running, _ := s.read(); running != 1 {
+			s.t.Fatal("the function was cancelled before its lease had ended")
 		}
-		time.Sleep(100 * time.Second)
+		time.Sleep(4 * time.Second)
+		if _, running, _ := s.read(); running > 0 {
+			s.t.Fatal("the function has outlasted its lease")
+		}
 		s.wantCalls(1)
 		s.want(15*time.Second, "k", "ok k")
 	})

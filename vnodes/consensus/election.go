@@ -125,6 +125,7 @@ func (r *Replica) tally() {
 	case p.kind == PreVote:
 		r.becomeCandidate(p.flags)
 	default:
+		r.afterLoss = p.mayLackEntries(overlaps)
 		r.becomeLeader()
 	}
 }

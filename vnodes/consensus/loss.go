@@ -28,6 +28,16 @@ func (r *Replica) hasTooFewLogs(p *poll) bool {
 	return r.KeepsRecords && p.size > 1 && p.intact+ring.Majority(p.size) <= p.size
 }
 
+// mayLackEntries reports whether a majority may have committed an entry without any of the intact voters of p. Unless p overlaps
+// all earlier majorities, those of the former voters count too.
+func (p *poll) mayLackEntries(overlaps bool) bool {
+	tooFewStayed := p.stayed == 0 || p.stayed+ring.Majority(p.former) <= p.former
+	return p.intact+ring.Majority(p.size) <= p.size || !overlaps && tooFewStayed
+}
+
+// WonAfterLoss reports whether this replica's log may have lacked committed entries when it last won an election.
+func (r *Replica) WonAfterLoss() bool { return r.afterLoss }
+
 // wantMerge asks the host for a merge, unless that has happened.
 func (r *Replica) wantMerge() {
 	if r.merge.round == 0 {

@@ -33,6 +33,8 @@ type Replica struct {
 	shared  uint64 // as the leader has said
 	former  int    // as in State, without the current gen unless a leader was ready in it
 
+	afterLoss bool // see WonAfterLoss
+
 	written HardState // as of the last Save
 	unsaved uint64    // the first index that is in no Save
 

@@ -20,7 +20,7 @@ type DeferredStatus = deferred.Status
 
 // Deferred returns the status of each service that can have deferred calls, by name.
 func (m *Manager) Deferred() (all []DeferredStatus) {
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		if svc.Plain {
 			all = append(all, m.deferred.Status(svc))
 		}

@@ -16,7 +16,7 @@ func (m *Manager) HoldSpanning() (release func()) { return m.slots.HoldSpanning(
 // read. A hold does not keep the list empty: another node may begin an operation.
 func (m *Manager) Undrained() (slots []string) {
 	r := m.slots.Ring()
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		for p := range ring.Partition(r.Q()) {
 			if !svc.PlacedOn(r, p, m.env.Node) || !svc.CanSpan() {
 				continue

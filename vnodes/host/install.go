@@ -148,6 +148,9 @@ func (m *Manager) takeOver(old, r *ring.Ring, p ring.Partition, a *handoff.Arriv
 		if !svc.PlacedOn(r, p, m.env.Node) {
 			continue
 		}
+		if svc.Dormant(old) && old.Place(p, m.env.Node) >= 0 { // all its slots begin empty
+			continue
+		}
 		had := svc.PlacedOn(old, p, m.env.Node)
 		if !had {
 			m.hints.WaitAsSuccessor(svc, r, p)
@@ -180,6 +183,10 @@ func (m *Manager) startEmpty(svc *service.Service, r *ring.Ring, p ring.Partitio
 	}
 	if r.Assignments[p].Replicas[r.Place(p, m.env.Node)].CatchingUp {
 		return m.slots.Drop(svc, p) // a leftover file is stale
+	}
+	if svc.BuiltIn { // the transfer has begun before the service had slots
+		m.env.NoteLoss(svc.Slot(p), errNoData.Error())
+		return nil
 	}
 	// Journaled, so that the empty slot does not pass for complete after a restart either.
 	return errors.Join(errNoData, m.env.Journal.MarkFile(svc.File(p)))

@@ -13,13 +13,14 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Inventory returns this node's services.
 func (m *Manager) Inventory() Inventory {
 	v := Inventory{Running: make(map[string]int), Idle: make(map[string]int), Removed: ring.Epoch(m.env.Journal.Uint64(journal.RemovedKey))}
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		v.Running[svc.Name] = svc.N
 	}
 	for _, svc := range m.env.IdleServices() {
@@ -32,7 +33,10 @@ func (m *Manager) Inventory() Inventory {
 var ErrReopen = errors.New("the cluster has removed a service that is running on this node")
 
 // ApplyRemovals deletes the data of the services that the cluster has removed since the last call.
-func (m *Manager) ApplyRemovals() error { return m.applyRemovals(true) }
+func (m *Manager) ApplyRemovals() error {
+	m.slots.Install() // a built-in service must have lost its slots
+	return m.applyRemovals(true)
+}
 
 // applyRemovals is idempotent across crashes. If started, the running services may have open files.
 func (m *Manager) applyRemovals(started bool) error {
@@ -46,8 +50,15 @@ func (m *Manager) applyRemovals(started bool) error {
 	}
 	newest := slices.Max(slices.Collect(maps.Values(due)))
 	for name := range due {
-		if started && m.env.Services[wire.ServiceID(name)] != nil {
+		svc := m.env.Services[wire.ServiceID(name)]
+		if !started || svc == nil {
+			continue
+		}
+		if !svc.BuiltIn {
 			return ErrReopen
+		}
+		if err := m.dropSlots(svc); err != nil {
+			return err
 		}
 	}
 	if err := m.env.Journal.PinEpoch(newest); err != nil {
@@ -60,6 +71,17 @@ func (m *Manager) applyRemovals(started bool) error {
 		m.env.Log.Info("data of a removed service deleted", "service", name)
 	}
 	return <-m.env.Journal.Apply(storage.Raise(journal.RemovedKey, uint64(newest)))
+}
+
+// dropSlots stops the vnodes of a built-in service, which then waits until the ring gives it slots again. Ownership is held.
+func (m *Manager) dropSlots(svc *service.Service) error {
+	for p := range ring.Partition(svc.Partitions) {
+		if err := m.slots.Drop(svc, p); err != nil {
+			return fmt.Errorf("drop partition %d of service %s: %w", p, svc.Name, err)
+		}
+		m.slots.Update(svc.Slot(p), func(s *slot.State) { *s = slot.State{} })
+	}
+	return nil
 }
 
 // deleteService deletes the files, consensus logs and journal entries of a service without open vnodes.

@@ -36,7 +36,7 @@ func (m *Manager) QueriesMayHang(service uint32) bool {
 // Services describes all that are registered here.
 func (m *Manager) Services() []wire.ServiceInfo {
 	var all []wire.ServiceInfo
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		all = append(all, svc.InfoOn(m.env.Rings.Ring()))
 	}
 	return all
@@ -110,7 +110,7 @@ func (m *Manager) CheckReplicas(n int) error {
 // Replicas tells how many replicas each service has asked for; 0: as many as the cluster keeps.
 func (m *Manager) Replicas() map[string]int {
 	all := make(map[string]int, len(m.env.Services))
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		all[svc.Name] = svc.Count(m.env.Rings.Ring()).N
 	}
 	return all

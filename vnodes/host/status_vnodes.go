@@ -50,9 +50,11 @@ func (m *Manager) Vnodes() []VnodeInfo {
 	r := m.slots.Ring()
 	var all []VnodeInfo
 	for _, v := range m.slots.WithFallbacks() {
-		all = append(all, m.info(v, r))
+		if !v.Service.BuiltIn {
+			all = append(all, m.info(v, r))
+		}
 	}
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		for p := range r.Assignments {
 			p := ring.Partition(p)
 			if svc.PlacedOn(r, p, m.env.Node) && m.slots.Get(svc, p) == nil {
@@ -110,11 +112,13 @@ func (m *Manager) Requests() (sum uint64) {
 // Followers counts the followers that wait at this node's slots, for each service.
 func (m *Manager) Followers() map[string]int {
 	sums := make(map[string]int)
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		sums[svc.Name] = 0
 	}
 	for _, v := range m.slots.All() {
-		sums[v.Service.Name] += follow.Of(v).Subscribers()
+		if !v.Service.BuiltIn {
+			sums[v.Service.Name] += follow.Of(v).Subscribers()
+		}
 	}
 	return sums
 }
@@ -219,7 +223,7 @@ type SlotSize struct {
 func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
 	all := make(map[string]map[ring.Partition]SlotSize, len(m.env.Services))
 	r := m.slots.Ring()
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		sizes := make(map[ring.Partition]SlotSize)
 		all[svc.Name] = sizes
 		for p := range r.Assignments {
@@ -275,10 +279,12 @@ func (m *Manager) Records() (int64, error) {
 		}
 	}
 	for _, v := range m.slots.WithFallbacks() {
-		total += v.Store.Digest().Live
+		if !v.Service.BuiltIn {
+			total += v.Store.Digest().Live
+		}
 	}
 	r := m.slots.Ring()
-	for _, svc := range m.env.Services {
+	for _, svc := range m.env.Listed {
 		for p := range r.Assignments {
 			p := ring.Partition(p)
 			if m.slots.Get(svc, p) != nil || !m.env.Journal.HasFile(svc.File(p)) {

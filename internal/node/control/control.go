@@ -34,7 +34,10 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 	case "tries":
 		return c.Tries.Answer(q.Tries), nil
 	case "permits":
-		return c.Permits.Serve(ctx, &q.Permits)
+		return c.OlderPermits(ctx, &q.Permits)
+	case "nudge":
+		c.Permits.Nudged(q.Nudge)
+		return struct{}{}, nil
 	case "workers":
 		return c.Workers.Serve(ctx, q.Workers)
 	case "resign":

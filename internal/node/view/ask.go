@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/internal/services/permits/release9"
 	"github.com/ringcore/ringcore/internal/services/resignation"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
@@ -39,7 +40,8 @@ type Question struct {
 
 	Tries    tries.Question      `json:"tries,omitzero"`
 	Resign   resignation.Request `json:"resign,omitzero"`
-	Permits  permits.Request     `json:"permits,omitzero"`
+	Permits  release9.Request    `json:"permits,omitzero"`
+	Nudge    []permits.Name      `json:"nudge,omitempty"`
 	Workers  *exchange.Request   `json:"workers,omitempty"`
 	Pressure pressure.Report     `json:"pressure,omitzero"`
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -140,12 +141,17 @@ func (s *survey) member(st *metadata.State, m *metadata.Member) {
 
 func (s *survey) services(st *metadata.State) {
 	for _, name := range slices.Sorted(maps.Keys(st.Ring.Policy.Services)) {
+		if name == builtin.Permits {
+			continue
+		}
 		n := st.Ring.Policy.Services[name].Wanted()
 		subject := fmt.Sprint("service/", name, "/", st.Removed[name]) // a new service may take a removed one's name
 		s.noteChange(subject, strconv.Itoa(n), info("commit", "", "the replica count of service %s was set to %d", name, n))
 	}
 	for _, name := range slices.Sorted(maps.Keys(st.Removed)) {
-		s.note("removed/"+name, fmt.Sprint(st.Removed[name]), warning("commit", "", "service %s was removed", name))
+		if name != builtin.Permits {
+			s.note("removed/"+name, fmt.Sprint(st.Removed[name]), warning("commit", "", "service %s was removed", name))
+		}
 	}
 	paused := st.Paused()
 	for _, svc := range st.Services() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -86,4 +87,13 @@ func (w *limitWaits) describe(ctx context.Context, call *listedCall) admin.Defer
 		shown.WaitsFor += fmt.Sprintf(" in the group %q", group)
 	}
 	return shown
+}
+
+// permitWarnings says why this node, if it is the keeper, grants no permits.
+func (c *Cluster) permitWarnings() []host.Warning {
+	why := c.Permits.Wait()
+	if why == "" {
+		return nil
+	}
+	return []host.Warning{{Service: builtin.Permits, Kind: "permits_wait", Text: why, Count: 1, Last: c.Clocks.Now()}}
 }

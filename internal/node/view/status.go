@@ -59,7 +59,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s := nodeStatus{Condition: c.Vnodes.Condition(), Traffic: window.buckets(), Leads: c.ownLeads(c.Vnodes.Groups())}
 	s.Parked, s.Overdue = ownDeferred(c.Vnodes)
 	s.PausedAtStart = c.PausedAtStart()
-	s.Raised = c.Vnodes.Warnings()
+	s.Raised = append(c.Vnodes.Warnings(), c.permitWarnings()...)
 	s.Buckets = c.Vnodes.StateBucketUses()
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()

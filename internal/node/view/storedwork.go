@@ -10,8 +10,10 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -27,6 +29,9 @@ func (c *Cluster) CountStoredWork(ctx context.Context, workflows []string) (admi
 		if user.Exists() && user.Rights().Role == auth.Worker { // an older release would let it see the status
 			counts[work.Capability]++
 		}
+	}
+	if _, listed := c.Meta.Ring().Policy.Services[builtin.Permits]; listed {
+		counts[permits.Capability]++
 	}
 	for _, service := range c.Known().Services() {
 		err := c.countCalls(ctx, service.Name, workflows, counts)

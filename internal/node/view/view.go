@@ -23,6 +23,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/internal/services/permits/release9"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
@@ -110,6 +111,8 @@ type Cluster struct {
 	AwaitedLead    func() string // why the node has not seen its services' Lead work since its start; else empty
 	ForeignWarning func() string // of another cluster that shares addresses with this one; else empty
 	SplitOff       func() bool   // whether that is the cluster of one of this node's seeds
+
+	OlderPermits func(context.Context, *release9.Request) (release9.Reply, error)
 
 	Pace   func() slowness.Pace        // of this node, lately
 	Resize func() resize.Progress      // this node's part of it

@@ -92,6 +92,18 @@ func (x *Exchange) Serves(k Kind) bool {
 	return false
 }
 
+// KnowsWorkers reports whether any worker has lately asked a node for tries, or runs one.
+func (x *Exchange) KnowsWorkers() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, m := range x.members {
+		if !m.demand.empty() {
+			return true
+		}
+	}
+	return len(x.running) > 0
+}
+
 // Informed reports whether the node has been up for long enough to have heard of all workers.
 func (x *Exchange) Informed() bool { return time.Since(x.opened) > demandTime }
 
@@ -102,6 +114,7 @@ type presence struct {
 	slots         int
 	hung          map[string]int // see work.Poll.Hung
 	polls         int            // that are open
+	vacancies     int            // its open or recent polls for tries: see vacancy.go
 	seen          time.Time      // when the last one began or ended
 }
 

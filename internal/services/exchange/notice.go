@@ -27,6 +27,8 @@ type member struct {
 	demand  demand
 	heardAt time.Time // when demand came
 
+	vacancies vacancies
+
 	stocks map[Kind]*stock
 	boot   string // boot and number identify the supply that stocks come from
 	number uint64
@@ -52,6 +54,8 @@ type notice struct {
 	Supply *supply     `json:"supply"`
 	Demand *demand     `json:"demand,omitempty"` // nil if the last one stands
 	Lost   []string    `json:"lost,omitempty"`   // see lose
+
+	Vacancies vacancies `json:"vacancies,omitzero"`
 }
 
 // supply is all of a node's waiting stand-ins that the receiver's workers want. Supplies overtake each other, since some
@@ -189,7 +193,7 @@ func (x *Exchange) nextNotice(m *member) *notice {
 		m.sending = false
 		return nil
 	}
-	n := &notice{From: x.cfg.Self, Supply: x.supplyFor(m), Lost: m.owedLost}
+	n := &notice{From: x.cfg.Self, Supply: x.supplyFor(m), Lost: m.owedLost, Vacancies: x.self.vacancies}
 	if m.owedDemand {
 		n.Demand = new(x.self.demand)
 	}
@@ -216,6 +220,8 @@ func (x *Exchange) takeNotice(n *notice) {
 	if (changed || restarted) && len(x.lines) > 0 {
 		x.notify(m)
 	}
+	changed = changed || !sameWants(m.vacancies.Free, n.Vacancies.Free)
+	m.vacancies = n.Vacancies
 	x.noteLost(n.Lost)
 	x.takeSupply(m, n.Supply)
 	x.mu.Unlock()

@@ -68,6 +68,9 @@ func (x *Exchange) Poll(ctx context.Context, service, address string, poll *work
 	x.lose(lost...)
 	ctx, cancel := context.WithTimeout(ctx, work.PollTime)
 	defer cancel()
+	if poll.Free > 0 {
+		defer x.noteVacancy(worker)()
+	}
 	p := &openPoll{want: &worker.want, free: poll.Free, chosen: make(chan source, 1)}
 	for poll.Free > 0 && ctx.Err() == nil {
 		from, found := x.awaitSource(ctx, p)
@@ -96,12 +99,15 @@ func (x *Exchange) NotRemote(service string, tasks []string) []string {
 	return x.cfg.Host().NotRemote(service, tasks)
 }
 
-// forWorker converts tries for the reply to a poll. A lease counts from the sending of the poll, so it adds waited: the time
+// forWorker converts tries for the reply to a poll. A lease and a start count from the sending of the poll, so it adds waited: the time
 // from the poll's arrival to the take.
 func forWorker(tries []handed, waited time.Duration) (all []work.Try) {
 	for i := range tries {
 		try := tries[i].forWorker()
 		try.LeaseMS += waited.Milliseconds()
+		if try.StartMS > 0 {
+			try.StartMS += waited.Milliseconds()
+		}
 		all = append(all, try)
 	}
 	return all

@@ -100,6 +100,7 @@ type Ending struct {
 	How     How
 	Worker  string
 	Stopped error // why the worker was told to cancel before; nil if it was not
+	Unaware bool  // with Stuck: it has been silent since it was to be told
 
 	// If the function has returned:
 	Result  taskcall.Value
@@ -187,6 +188,9 @@ func (s *StandIn) HandOver(try *work.Try, args taskcall.Value, timeout time.Dura
 	lease := s.lend(vouched, timeout)
 	try.Handle = s.handle
 	try.LeaseMS = (lease + time.Since(s.take.arrived)).Milliseconds()
+	if s.Paced {
+		try.StartMS = (time.Since(s.take.arrived) + work.StartMargin).Milliseconds()
+	}
 	s.take.tries = append(s.take.tries, handed{Try: *try, Value: args})
 	s.take.settle()
 	return true
@@ -328,6 +332,7 @@ func (s *StandIn) Await(ctx context.Context, leave <-chan struct{}, patience tim
 		e.Stopped = s.stopped
 		if s.state != ended && s.stopped != nil && time.Since(s.stoppedAt) >= patience {
 			e.How = Stuck
+			e.Unaware = s.heard.Sub(s.stoppedAt) < work.ReportEvery
 		}
 		s.x.mu.Unlock()
 		if e.How != 0 {

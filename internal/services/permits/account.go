@@ -6,17 +6,17 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// account is the keeper's record of one node: the permits that the node's desk wants and holds, and what the keeper has
+// Account is the keeper's record of one node: the permits that the node's desk wants and holds, and what the keeper has
 // yet to send it.
-type account struct {
+type Account struct {
 	state  accountState
 	rule   Rule
 	held   int
+	unsent int
 	shares map[string]*share // by group
 
-	trip     time.Duration // the shortest round trip of an update to the desk and its report
-	measured time.Time     // when the latest round trip ended
-	busy     time.Time     // when the node last wanted or held a permit
+	shortestTrip
+	busy time.Time // when the node last wanted or held a permit
 
 	crowded line[*share] // shares that were next for a permit while the node was at Rule.OnNode or its reserve
 	granted line[*share] // shares with grants to send in the next update
@@ -36,7 +36,7 @@ const (
 // share counts the permits of one group that one node wants and holds.
 type share struct {
 	group        *group
-	account      *account
+	account      *Account
 	wanted, held int
 	unsent       int  // how many of the held permits are granted, but not yet sent to the desk
 	doubted      bool // the desk has not confirmed these counts since the account was suspended
@@ -50,43 +50,58 @@ type share struct {
 // places go only to a group that holds fewer places than are still free. So a group whose tries hang cannot take them
 // all.
 func (s *share) hasRoom() bool {
+	if !s.account.hasRoom() {
+		return false
+	}
 	rule := s.account.rule
 	free := rule.OnNode - s.account.held
 	return free > rule.Reserve || s.held < free
 }
 
-func (a *account) hasRoom() bool { return a.held < a.rule.OnNode }
+func (s *share) addUnsent(n int) {
+	s.unsent += n
+	s.group.unsent += n
+	s.account.unsent += n
+}
 
-func (a *account) hasNews() bool { return !a.granted.empty() || !a.delayed.empty() }
+func (a *Account) hasRoom() bool { return a.held < a.rule.OnNode && a.unsent < permitsPerMessage }
 
-func (l *ledger) account(node ring.NodeID) *account {
+// HasNews reports whether the next update would have grants or delays.
+func (a *Account) HasNews() bool { return !a.granted.empty() || !a.delayed.empty() }
+
+// Account returns the account of a node, which it adds if need be.
+func (l *Ledger) Account(node ring.NodeID) *Account {
 	if l.accounts[node] == nil {
-		put(&l.accounts, node, new(account))
+		put(&l.accounts, node, new(Account))
 	}
 	return l.accounts[node]
 }
 
-func (l *ledger) share(a *account, name string) *share {
+func (l *Ledger) group(name string) *group {
 	if l.groups[name] == nil {
 		put(&l.groups, name, &group{name: name})
 	}
+	return l.groups[name]
+}
+
+func (l *Ledger) share(a *Account, name string) *share {
 	if a.shares[name] == nil {
-		put(&a.shares, name, &share{group: l.groups[name], account: a})
+		put(&a.shares, name, &share{group: l.group(name), account: a})
 	}
 	return a.shares[name]
 }
 
-// nextUpdate builds the next message for a desk, from its unsent grants and delays. The caller must then call
-// takeReport with the desk's reply, or suspend if there is none.
-func (l *ledger) nextUpdate(a *account, now time.Time) *update {
-	u := &update{Survey: a.state == absent}
+// NextUpdate builds the next message for a desk, from its unsent grants and delays. The next report that is taken
+// must include its grants.
+func (l *Ledger) NextUpdate(a *Account, now time.Time) *Update {
+	u := &Update{Survey: a.state == absent}
 	for !a.granted.empty() && len(u.Grants) < groupsPerMessage {
 		s := a.granted.next()
 		u.Grants = append(u.Grants, grant{Group: s.group.name, Permits: s.unsent, Timings: send(s.timings, now), Renewed: send(s.renewed, now)})
 		s.timings = nil
 		s.renewed = nil
 		s.late = 0
-		s.unsent = 0
+		s.addUnsent(-s.unsent)
 	}
 	for !a.delayed.empty() && len(u.Delays) < groupsPerMessage {
 		d := delay{Group: a.delayed.next()}
@@ -98,10 +113,11 @@ func (l *ledger) nextUpdate(a *account, now time.Time) *update {
 	return u
 }
 
-func (l *ledger) takeReport(a *account, r *report, now time.Time) {
+// TakeReport replaces the counts of the groups that a desk has reported.
+func (l *Ledger) TakeReport(a *Account, r *Report, now time.Time) {
 	a.rule = r.Rule
 	if r.Survey {
-		l.suspend(a)
+		l.Suspend(a)
 		a.state = reporting
 		for _, g := range l.groups {
 			if g.opens().After(now) {
@@ -134,7 +150,7 @@ func (l *ledger) takeReport(a *account, r *report, now time.Time) {
 
 // reschedule adjusts when a group gets its next permit, according to a node's report: a task's RetryAfter has paused the
 // group, an operator has ended that pause, a try has started late, or a permit was not used.
-func (l *ledger) reschedule(s *share, u usage, now time.Time) {
+func (l *Ledger) reschedule(s *share, u usage, now time.Time) {
 	g := s.group
 	if u.Lifted {
 		g.pausedUntil = now
@@ -149,6 +165,7 @@ func (l *ledger) reschedule(s *share, u usage, now time.Time) {
 	newestIsUnused := u.Unused > 0 && g.newest == s && s.unsent == 0
 	if newestIsUnused && l.gap() >= longGap {
 		g.nextTry = g.lastSlot
+		l.announce(g)
 	}
 	if u.Gap > 0 {
 		g.nextTry = later(g.nextTry, now.Add(u.Gap))
@@ -158,15 +175,15 @@ func (l *ledger) reschedule(s *share, u usage, now time.Time) {
 	}
 }
 
-// suspend stops all grants to a desk until it has reported all its groups again. The permits that were sent to it still
+// Suspend stops all grants to a desk until it has reported all its groups again. The permits that were sent to it still
 // count as held, since it may be using them.
-func (l *ledger) suspend(a *account) {
+func (l *Ledger) Suspend(a *Account) {
 	a.state = absent
 	a.granted = line[*share]{}
 	a.delayed = line[string]{}
 	for _, s := range a.shares {
 		l.set(s, 0, s.held-s.unsent)
-		s.unsent = 0
+		s.addUnsent(-s.unsent)
 		s.timings = nil
 		s.renewed = nil
 		s.late = 0
@@ -174,9 +191,9 @@ func (l *ledger) suspend(a *account) {
 	}
 }
 
-// writeOff frees the permits of a node that is lost.
-func (l *ledger) writeOff(a *account) {
-	l.suspend(a)
+// WriteOff forgets the counts of a node that is silent. Its records still count.
+func (l *Ledger) WriteOff(a *Account) {
+	l.Suspend(a)
 	for _, s := range a.shares {
 		l.set(s, 0, 0)
 	}

@@ -26,14 +26,15 @@ const (
 // one group are one number. After a lost message or a change of keeper, the desk simply reports all its groups again.
 // These invariants make that enough:
 //   - A permit counts as held from its arrival until its release, also while no partition has collected it.
-//   - A report includes the grants of the update that it answers, so it can replace the keeper's counts.
+//   - A report includes the grants of the update before it, so it can replace the keeper's counts.
 //   - A permit that no partition wants any more is released at once.
 //
 // The limiter's mutex guards the desk. The zero value is empty.
 type desk struct {
 	rule    Rule
-	held    int
+	held    line[*holding]
 	clock   termClock
+	leases  leases
 	groups  map[string]*deskGroup
 	changed line[*deskGroup] // the groups to include in the next report to the keeper
 	pausers line[string]     // run.IDs of the tasks that have used their one pause, in the order of their latest RetryAfter
@@ -46,7 +47,7 @@ type deskGroup struct {
 	demands      int
 	watched      bool              // ask for one permit even if no task waits: see Broker.Watch
 	rotation     line[*demand]     // the partitions that want a permit, in round-robin order
-	newest       *timing           // identifies the permit that has arrived last
+	newest       *holding          // the permit that has arrived last
 	late         line[chan timing] // the tries that have missed their start time, and wait for a new one
 	nextStart    time.Time         // the earliest time at which the rate lets the next try start on this node
 
@@ -69,7 +70,7 @@ type demand struct {
 	customer *customer
 	group    *deskGroup
 	tasks    int
-	kept     []*timing // the permits that the partition has yet to take
+	kept     []*holding // the permits that the partition has yet to take
 	keptAt   time.Time
 	wanted   int // tasks minus len(kept); 0 once a permit has lain uncollected for collectTime
 }
@@ -91,7 +92,7 @@ func (d *desk) want(c *customer, group string, tasks int) {
 	}
 	m.tasks = tasks
 	for len(m.kept) > tasks {
-		d.giveBack(m.group, m.kept[0])
+		d.giveBack(m.kept[0])
 		m.kept = m.kept[1:]
 	}
 	d.setWanted(m, tasks-len(m.kept))
@@ -105,10 +106,14 @@ func (d *desk) want(c *customer, group string, tasks int) {
 }
 
 func (d *desk) setWanted(m *demand, wanted int) {
-	g := m.group
 	if wanted != m.wanted {
-		d.changed.join(g)
+		d.changed.join(m.group)
 	}
+	m.setWanted(wanted)
+}
+
+func (m *demand) setWanted(wanted int) {
+	g := m.group
 	g.wanted += wanted - m.wanted
 	m.wanted = wanted
 	if wanted == 0 {
@@ -119,23 +124,23 @@ func (d *desk) setWanted(m *demand, wanted int) {
 }
 
 // take lets the partition c collect one of the permits that are kept for it. c.served must not be empty.
-func (d *desk) take(c *customer) (*deskGroup, *timing) {
+func (d *desk) take(c *customer) *holding {
 	m := c.served.next()
 	permit := m.kept[0]
+	permit.taken = true
 	m.kept = m.kept[1:]
 	c.served.join(m)
 	d.want(c, m.group.name, m.tasks-1)
-	return m.group, permit
+	return permit
 }
 
 // receive keeps a newly granted permit for the next partition in round-robin order, and wakes that partition. If no
 // partition wants the permit, it is given back.
-func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
+func (d *desk) receive(permit *holding, now time.Time) {
+	g := permit.group
 	g.watched = false
 	g.newest = permit
 	g.unused = 0
-	g.held++
-	d.held++
 	for !g.rotation.empty() {
 		m := g.rotation.next()
 		if len(m.kept) == 0 {
@@ -146,12 +151,12 @@ func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
 			continue
 		}
 		m.kept = append(m.kept, permit)
-		d.setWanted(m, m.wanted-1)
+		m.setWanted(m.wanted - 1) // the keeper has counted that, and needs no report
 		m.customer.served.join(m)
 		system.Wake(m.customer.woken)
 		return
 	}
-	d.giveBack(g, permit)
+	d.giveBack(permit)
 }
 
 // renew passes a new start time to the try that has waited longest since it missed its own.
@@ -162,17 +167,34 @@ func (d *desk) renew(g *deskGroup, t timing) {
 	d.changed.join(g)
 }
 
-func (d *desk) release(g *deskGroup) {
-	g.held--
-	d.held--
-	d.changed.join(g)
+// hold counts a new permit of g.
+func (d *desk) hold(g *deskGroup) *holding {
+	h := &holding{group: g, need: d.rule.firstLease()}
+	g.held++
+	d.held.join(h)
+	return h
 }
 
-func (d *desk) giveBack(g *deskGroup, permit *timing) {
-	if permit == g.newest {
-		g.unused = 1
+// drop stops counting and renewing a permit, and leaves its record as it is.
+func (d *desk) drop(h *holding) {
+	h.group.held--
+	d.held.leave(h)
+	d.leases.unrecorded.leave(h)
+	d.changed.join(h.group)
+}
+
+func (d *desk) release(h *holding) {
+	d.drop(h)
+	if h.number != 0 {
+		d.leases.released = append(d.leases.released, h.number)
 	}
-	d.release(g)
+}
+
+func (d *desk) giveBack(h *holding) {
+	if h == h.group.newest {
+		h.group.unused = 1
+	}
+	d.release(h)
 }
 
 // pause stops a group's permits because one of its tasks has returned RetryAfter, as after an HTTP 429. Each task may
@@ -214,35 +236,40 @@ func (d *desk) lift(g *deskGroup, now time.Time) bool {
 	return true
 }
 
-// answer applies an update from the keeper, and returns the desk's reply: the counts of the groups that have changed.
-func (d *desk) answer(u *update, now time.Time) *report {
-	if u.Survey {
-		for _, g := range d.groups {
-			g.tellDelay = g.opens().After(now)
-			g.unused = 0 // the unused start time cannot be reused: other nodes may have had later ones
-			d.changed.join(g)
-		}
-	}
+// apply takes the grants and delays of an update. It calls granted with each new permit, before any partition can have it.
+func (d *desk) apply(u *Update, now time.Time, granted func(*holding)) {
 	for _, told := range u.Delays {
 		if g := d.group(told.Group); !g.tellDelay && !g.lifted { // an unreported local change wins; the keeper resends
 			g.schedule = schedule{pausedUntil: now.Add(told.Pause), nextTry: now.Add(told.Gap)}
 		}
 	}
 	sent := d.clock.sent(u, now)
-	for _, granted := range u.Grants {
-		g := d.group(granted.Group)
-		for _, t := range granted.Renewed {
+	for _, some := range u.Grants {
+		g := d.group(some.Group)
+		for _, t := range some.Renewed {
 			d.renew(g, d.receiveTiming(g, t, sent))
 		}
-		for i := range granted.Permits {
-			permit := new(timing)
-			if i < len(granted.Timings) {
-				*permit = d.receiveTiming(g, granted.Timings[i], sent)
+		for i := range some.Permits {
+			h := d.hold(g)
+			if i < len(some.Timings) {
+				h.timing = d.receiveTiming(g, some.Timings[i], sent)
 			}
-			d.receive(g, permit, now)
+			granted(h)
+			d.receive(h, now)
 		}
 	}
-	r := &report{Rule: d.rule, Survey: u.Survey}
+}
+
+// report returns the counts of the groups that have changed. With survey it begins a list of all groups.
+func (d *desk) report(survey bool, now time.Time) *Report {
+	if survey {
+		for _, g := range d.groups {
+			g.tellDelay = g.opens().After(now)
+			g.unused = 0 // the unused start time cannot be reused: other nodes may have had later ones
+			d.changed.join(g)
+		}
+	}
+	r := &Report{Rule: d.rule, Survey: survey}
 	for !d.changed.empty() && len(r.Groups) < groupsPerMessage {
 		g := d.changed.next()
 		r.Groups = append(r.Groups, g.report(now))

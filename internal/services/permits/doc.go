@@ -1,24 +1,21 @@
-// Package permits enforces the Limit of a task across the cluster. It is a distributed semaphore and rate limiter, kept
-// only in memory. A try (one attempt of a task) needs a [Permit] before it starts, and releases the permit when it
-// returns. The limit applies separately to each group of tasks, such as those of one tenant.
+// Package permits enforces the Limit of a task across the cluster. It is a distributed semaphore and rate limiter. A try (one
+// attempt of a task) needs a [Permit] before it starts, and releases the permit when it returns. The limit applies separately
+// to each group of tasks, such as those of one tenant.
 //
-//	partition ── Waiter ──┐                      nudge: "I have news"
-//	partition ── Waiter ──┼── desk (each node) ───────────────────────→ keeper (one node) ── ledger
-//	partition ── Waiter ──┘                    ←───────────────────────
-//	                                             update: grants; its reply is a report
+//	partition ── Waiter ──┐                      sync: a command with demand, releases and renewals
+//	partition ── Waiter ──┼── desk (each node) ───────────────────────→ keeper ── ledger
+//	partition ── Waiter ──┘                    ←───────────────────────    └───── records
+//	                                             its reply: grants
 //
-// For each task name, every node has a desk, the semaphore's client, which counts by group how many permits its
-// partitions want and hold. One node also has the keeper, the coordinator, whose ledger adds up those counts and
-// decides who is next. The desk and the ledger do no I/O and read no clock.
+// For each task name, every node has a desk, the semaphore's client, which counts by group how many permits its partitions
+// want and hold. The keeper is the leader of the home: one partition of a built-in exact service. Its [Ledger] adds up the
+// desks' counts and decides who is next. Under a Limit.AtOnce each permit is a record of the home, and is committed before its
+// desk hears of it. So the keeper needs no election, majority or handover of its own.
 //
-// A keeper has a numbered term, like a Raft leader, and a desk takes grants only from the highest term that it knows. A
-// new keeper grants nothing until each member has reported all its permits or is lost. By then no desk obeys the former
-// keeper, so the count is complete. A keeper also needs recent replies from a majority, so only one side of a split
-// network starts tries.
+// docs/maintainers/protocols/tasks.md has the invariant and its proof. lease.go is the desk's side of that, and book.go the
+// keeper's. head.go says when the records may be incomplete, and slot.go how tries keep to a rate although their permits arrive
+// unevenly.
 //
-// succession.go says when the keeper is replaced, lease.go and farewell.go when the permits of a lost member go to others,
-// and slot.go how tries keep to a rate although their permits arrive unevenly. loan.go has the permits of tries on workers.
-//
-// The [Broker] of a node owns the goroutines: one for each task name that has been used, and one for each call under way.
-// While no group has tasks or a pause, they sleep and send nothing.
+// The [Broker] of a node owns the goroutines: one for each task name that has been used, one for the keeper, and one for each
+// call under way. While no group has tasks or a pause, they sleep and send nothing.
 package permits

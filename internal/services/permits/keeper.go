@@ -1,178 +1,279 @@
 package permits
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
 )
 
-const (
-	// heartbeat is the longest time between two updates to a desk, while any group has tasks or a delay.
-	heartbeat = time.Second
-	// followTime is how long a keeper may go on granting permits after a majority of the members has last answered it.
-	followTime = 3 * heartbeat
-	// lossTime is how long a member that seems alive may fail to answer, before it counts as lost.
-	lossTime = 10 * time.Second
-)
+// nudgeTime limits a nudge.
+const nudgeTime = time.Second
 
-// keeper is the coordinator of one task name's limit, for one term. It sends the ledger's grants to each member's desk
-// (the client side) in updates, and feeds the desks' replies, their reports, into the ledger.
+// keeper grants the permits of all tasks, for as long as its replica leads the home.
 //
-// Giving each node a fixed part of the limit would need no coordinator, but cannot divide a limit of 1, and wastes the
-// parts of idle nodes. Storing permits in a replicated log would cost commits for each try. So one node counts in
-// memory, and its successor rebuilds the counts by asking the desks. The danger is that two keepers give out the same
-// capacity, which these invariants prevent:
-//   - A keeper grants nothing until it has counted every member's permits. A desk that has answered it refuses the
-//     grants of earlier terms, so the count stays complete.
-//   - It grants only within followTime of a majority's answers, so a keeper that is cut off stops.
-//   - It frees a silent member's permits only when reusing them cannot exceed the limit: see mayRunTries.
-//   - Each desk has at most one update in flight. If that fails, its permits count as held until the desk has reported
-//     all its groups again.
-//
-// The limiter's mutex guards the keeper.
+// Whatever it tells a desk is the reply to a command. The host sends that only when all that the command has read and written
+// is committed, and the replica has been found to lead. So a keeper needs no care for its predecessors and successors. Between
+// commands it only plans: its goroutine runs the ledgers' timers, and nudges the desks for which it has news.
 type keeper struct {
-	*limiter
-	ledger ledger
-	links  map[ring.NodeID]*link
+	*Broker
+	ctx     context.Context // ends with the lead
+	term    uint64          // random
+	began   time.Time       // on the real clock
+	woken   chan struct{}
+	started sync.Once
 
-	began           time.Time
-	followed        time.Time // the latest time such that a majority has answered updates sent then or later; zero at first
-	formerTerm      term      // the latest earlier term that a desk of the first majority has obeyed
-	formerLeasesEnd time.Time // when all leases that earlier keepers have granted will have expired
-	loansEnd        time.Time // until when workers may run tries that no desk counts: see loan.go
+	mu        sync.Mutex // guards the rest
+	head      head
+	doubted   time.Time // head.Since on the real clock
+	greeted   time.Time // when the members that head.Confirmed lacks were last nudged
+	slotsFrom time.Time // no slot of an earlier keeper is later
+	books     []*book
+	byName    map[Name]*book // under each name of its task
 }
 
-// link is the state of the keeper's messages to and from one member's desk.
-type link struct {
-	account  *account
-	counted  bool // the desk has listed all its permits in this term, or was lost
-	hasNews  bool // the desk has more to report
-	calling  bool
-	number   uint64 // the sequence number of the last update sent
-	sent     time.Time
-	answered time.Time // when the latest answered update was sent
-	failing  time.Time // when the current series of failed updates began; zero after a success
-
-	leaseEnds time.Time
+func newKeeper(ctx context.Context, b *Broker) *keeper {
+	return &keeper{Broker: b, ctx: ctx, term: firstNumber(), began: time.Now(), slotsFrom: b.Now(), woken: make(chan struct{}, 1)}
 }
 
-func (k *keeper) link(node ring.NodeID) *link {
-	if k.links[node] == nil {
-		put(&k.links, node, &link{account: k.ledger.account(node)})
+// loadKeeper reads all records. Their leases begin anew, since an earlier keeper may have renewed them until now.
+func loadKeeper(ctx context.Context, b *Broker, tx store) (_ *keeper, err error) {
+	k := newKeeper(ctx, b)
+	tx.Ascend(nil, func(key []byte, r vnodes.Record) bool {
+		if r.Flags&vnodes.FlagTombstone != 0 {
+			return true
+		}
+		if err = k.load(tx, key, r.Value); err != nil {
+			err = fmt.Errorf("read the permits' record %q: %w", key, err)
+		}
+		return err == nil
+	})
+	if k.head.Doubt != "" {
+		k.slotsFrom = k.slotsFrom.Add(maxLead + catchUp)
 	}
-	return k.links[node]
+	return k, err
 }
 
-// tend grants permits and sends updates. It returns how long to wait before the next call.
-func (k *keeper) tend(members []ring.NodeID) time.Duration {
-	for _, node := range members {
-		k.link(node)
+func (k *keeper) load(tx store, key, value []byte) error {
+	switch key[0] {
+	case headTag:
+		err := json.Unmarshal(value, &k.head)
+		k.doubted = k.began.Add(-max(tx.Now().Sub(k.head.Since), 0))
+		return err
+	case permitTag:
+		var r record
+		if err := json.Unmarshal(value, &r); err != nil {
+			return err
+		}
+		k.book(r.Names).add(r, k.began)
+	case delayTag:
+		var d storedDelay
+		if err := json.Unmarshal(value, &d); err != nil {
+			return err
+		}
+		k.book(d.Names).loadDelay(string(key), &d, tx.Now(), k.Now())
 	}
-	k.noteFollowers(members)
-	k.noteLosses(members)
-	wait := never
-	now := k.now()
-	if k.mayGrant(members) {
-		k.ledger.grant(now)
-		if timers := k.ledger.timers; len(timers) > 0 {
-			wait = max(timers[0].due.Sub(now), time.Millisecond)
+	return nil
+}
+
+// book returns the book of the task that has any of the names. If they have had different books, it merges those.
+func (k *keeper) book(names []Name) (found *book) {
+	for _, name := range names {
+		switch b := k.byName[name]; {
+		case b == nil, b == found:
+		case found == nil:
+			found = b
+		default:
+			found.absorb(b)
+			k.books = slices.DeleteFunc(k.books, func(other *book) bool { return other == b })
+			k.rename(found, b.names)
 		}
 	}
-	active := len(k.ledger.groups) > 0
-	for _, node := range members {
-		to := k.link(node)
-		urgent := to.hasNews || to.account.hasNews() || !to.counted
-		if !k.alive(node) || !urgent && !active {
-			continue
+	if found == nil {
+		found = newBook()
+		k.books = append(k.books, found)
+	}
+	k.rename(found, names)
+	return found
+}
+
+func (k *keeper) rename(b *book, names []Name) {
+	for _, name := range names {
+		if k.byName[name] != b {
+			put(&k.byName, name, b)
+			b.names = append(b.names, name)
 		}
-		wait = min(wait, retryPause)
-		if !to.calling && time.Since(to.sent) >= to.pause(urgent) {
-			k.send(node, to)
+	}
+}
+
+func (k *keeper) command(tx store, cmd []byte) ([]byte, error) {
+	var r request
+	if err := json.Unmarshal(cmd, &r); err != nil || !r.isValid() {
+		return nil, wire.ErrBody
+	}
+	k.started.Do(k.start)
+	defer system.Wake(k.woken)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.updateHead(tx, &r)
+	answer := reply{Term: k.term}
+	switch {
+	case k.head.refuses():
+		answer.Refused = k.head.Doubt
+	case r.Sync != nil:
+		k.serve(tx, r.From, r.Sync, &answer)
+	}
+	return json.Marshal(&answer)
+}
+
+func (r *request) isValid() bool {
+	if r.Sync == nil {
+		return r.Greeting != nil
+	}
+	return len(r.Sync.Names) > 0 && r.Sync.Report != nil
+}
+
+// serve answers a sync. Releases, claims and renewals count in any case. The report counts, and the desk gets grants, only if
+// the keeper has had all earlier reports. Otherwise the desk is told to begin anew.
+func (k *keeper) serve(tx store, from ring.NodeID, s *syncing, answer *reply) {
+	b := k.book(s.Names)
+	to := b.link(from)
+	answer.TermAge = k.age()
+	if to.process == s.Process && s.Number <= to.number { // nobody waits for it, or it has run before
+		answer.Survey = true
+		answer.Unknown = b.renew(s.Renewed)
+		return
+	}
+	follows := to.process == s.Process && s.Number == to.number+1 && to.account.state != absent
+	to.noteSync(s)
+	b.longest = max(b.longest, s.Longest)
+	b.release(tx, s)
+	b.claim(tx, s)
+	answer.Unknown = b.renew(s.Renewed)
+	b.expire(tx, k.Now())
+	if s.Term != k.term || !follows && !s.Report.Survey {
+		b.ledger.WriteOff(to.account)
+		answer.Survey = true
+		return
+	}
+	now := k.Now()
+	to.account.trip = s.Trip
+	b.ledger.TakeReport(to.account, s.Report, now)
+	k.plan(b, now)
+	if k.waitOf(b) == 0 {
+		answer.Update = *b.ledger.NextUpdate(to.account, now)
+		answer.TermAge = k.age()
+		b.recordGrants(tx, s, answer.Grants)
+	}
+	answer.Poll = to.unreached
+	b.storeDelays(tx, now)
+	if due, ok := b.ledger.NextTimer(); ok {
+		answer.Next = max(due.Sub(now), 1)
+	}
+}
+
+// age returns the Update.TermAge, which is on the clock of the slots. It is never 0.
+func (k *keeper) age() time.Duration { return max(k.Now().Sub(k.began), 1) }
+
+// plan has the ledger decide who gets the permits that are free.
+func (k *keeper) plan(b *book, now time.Time) {
+	if k.waitOf(b) == 0 {
+		b.ledger.began = k.slotsFrom
+		b.ledger.Grant(now)
+	}
+}
+
+func (k *keeper) start() {
+	k.Broker.keeper.Store(k)
+	k.workers.Go(func() {
+		defer k.Broker.keeper.CompareAndSwap(k, nil)
+		ctx, cancel := context.WithCancel(k.ctx)
+		defer cancel()
+		defer context.AfterFunc(k.Broker.ctx, cancel)()
+		loop(ctx, k.woken, k.tend)
+	})
+}
+
+// tend plans, and sends the nudges that are due. It returns how long to wait before the next call.
+func (k *keeper) tend() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	wait := k.askForGreetings()
+	now := k.Now()
+	for _, b := range k.books {
+		b.writeOffSilent(k.cfg.Stretch(silenceTime))
+		k.plan(b, now)
+		k.nudgeDesks(b, now)
+		if due, ok := b.ledger.NextTimer(); ok && due.After(now) {
+			wait = min(wait, max(due.Sub(now), time.Millisecond))
+		}
+		if b.isActive() {
+			wait = min(wait, retryPause)
 		}
 	}
 	return wait
 }
 
-// pause returns how long to wait after the previous update to this desk before sending the next.
-func (to *link) pause(urgent bool) time.Duration {
-	switch {
-	case !to.failing.IsZero():
-		return retryPause
-	case urgent, to.account.state != current:
-		return 0
-	}
-	return heartbeat
-}
-
-func (k *keeper) noteLosses(members []ring.NodeID) {
-	for _, node := range members {
-		to := k.link(node)
-		lost := hasLasted(to.failing, lossTime) || !k.alive(node)
-		switch {
-		case k.wasCutOff():
-			to.counted = to.account.state == current
-		case lost && k.mayRunTries(node):
-			if to.account.state != absent {
-				k.ledger.suspend(to.account)
+// nudgeDesks asks for the syncs that the keeper needs: to hand out its news, to tell all members of a pause, and to delete what
+// has expired.
+func (k *keeper) nudgeDesks(b *book, now time.Time) {
+	if b.pausedUntil.After(now) {
+		for _, node := range append(k.cfg.Others(), k.cfg.Self) {
+			if to := b.link(node); to.account.state == absent && time.Since(to.nudged) >= heartbeat {
+				k.nudge(b, node)
 			}
-		case lost:
-			k.ledger.writeOff(to.account)
-			to.counted = true
 		}
 	}
-	for node, to := range k.links {
-		if !slices.Contains(members, node) {
-			k.ledger.writeOff(to.account)
-			delete(k.ledger.accounts, node)
-			delete(k.links, node)
+	if b.hasExpired(now) && time.Since(b.link(k.cfg.Self).nudged) >= retryPause {
+		k.nudge(b, k.cfg.Self)
+	}
+	for node, to := range b.links {
+		if to.account.HasNews() && time.Since(to.nudged) >= retryPause && k.waitOf(b) == 0 {
+			k.nudge(b, node)
 		}
 	}
 }
 
-// mayGrant reports whether the keeper knows every member's permits, and a majority has answered it recently.
-func (k *keeper) mayGrant(members []ring.NodeID) bool {
-	if time.Now().Before(k.loansEnd) {
-		return false
-	}
-	uncounted := func(node ring.NodeID) bool { return !k.links[node].counted }
-	return !slices.ContainsFunc(members, uncounted) && time.Since(k.followed) < k.cfg.Stretch(followTime)
-}
-
-func (k *keeper) send(node ring.NodeID, to *link) {
-	to.number++
-	to.calling = true
-	to.hasNews = false
-	to.sent = time.Now()
-	u := k.ledger.nextUpdate(to.account, k.now())
-	u.Number = to.number
-	u.Lease = new(k.renewLease(to))
-	u.TermAge = k.now().Sub(k.began)
-	k.call(node, u, func(r *report, _ error) {
-		to.calling = false
-		if k.links[node] == to {
-			k.takeReply(to, r)
-		}
+func (k *keeper) nudge(b *book, node ring.NodeID) {
+	to := b.link(node)
+	to.nudged = time.Now()
+	names := slices.Clone(b.names)
+	k.workers.Go(func() {
+		err := k.send(node, names)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		to.unreached = err != nil
 	})
 }
 
-// takeReply handles a desk's reply to an update. r is nil if the call has failed or the desk has rejected the update.
-func (k *keeper) takeReply(from *link, r *report) {
-	if r == nil {
-		k.ledger.suspend(from.account)
-		if from.failing.IsZero() {
-			from.failing = time.Now()
+func (k *keeper) send(node ring.NodeID, names []Name) error {
+	if node == k.cfg.Self {
+		k.Nudged(names)
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(k.Broker.ctx, k.cfg.Stretch(nudgeTime))
+	defer cancel()
+	return k.cfg.Nudge(ctx, node, names)
+}
+
+func (k *keeper) backlogs(service string) (all []Backlog) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, b := range k.books {
+		if b.names[0].Service != service {
+			continue
 		}
-		return
+		k.limitersMu.Lock()
+		name := k.presentName(b.names...)
+		k.limitersMu.Unlock()
+		all = append(all, b.ledger.Backlogs(name.Task, k.Now())...)
 	}
-	k.noteForgottenLoans(from, r)
-	k.ledger.takeReport(from.account, r, k.now())
-	if from.answered.IsZero() && k.followed.IsZero() {
-		k.noteFormerTerm(r)
-	}
-	from.account.noteTrip(time.Since(from.sent), r.Survey, time.Now())
-	from.failing = time.Time{}
-	from.answered = from.sent
-	from.hasNews = from.hasNews || r.More
-	from.counted = from.counted || from.account.state == current
+	return all
 }

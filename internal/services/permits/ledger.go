@@ -8,12 +8,12 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// longGap divides slow rates from fast ones, by the interval between two tries. From this interval on, all nodes are
-// told when a group's next try may start, so that a new keeper can learn it from them. Under a faster rate, a new
-// keeper simply waits for one interval.
+// longGap divides slow rates from fast ones, by the interval between two tries. From this interval on, the time of a
+// group's next try is stored and told to the desks, so that a new keeper knows it. Under a faster rate, a new keeper
+// simply waits for one interval.
 const longGap = 250 * time.Millisecond
 
-// ledger is the keeper's scheduler: it decides which node gets the next permit of which group.
+// Ledger is the keeper's scheduler: it decides which node gets the next permit of which group.
 //
 // A permit needs room under the group's Limit.AtOnce, a start time under its rate and pause, and room on the node under
 // Rule.OnNode. In a single queue, a request that lacks one of these would block all behind it, and scanning all groups
@@ -24,16 +24,19 @@ const longGap = 250 * time.Millisecond
 //   - The counts of a group and of an account are the sums of their shares. Only set changes them.
 //   - A group is in memory only while it has tasks or a delay.
 //
-// The zero value is empty.
-type ledger struct {
+// It does no I/O and reads no clock. The zero value is empty.
+type Ledger struct {
 	limit    taskcall.Limit // the strictest limit among the nodes that have tasks; they may differ during a deploy
 	trip     time.Duration  // the longest round trip to a node that has tasks: see chooseTrip
-	began    time.Time      // when grant was first called
-	accounts map[ring.NodeID]*account
+	began    time.Time      // no slot of an earlier keeper is later; if zero, Grant sets it
+	accounts map[ring.NodeID]*Account
 	groups   map[string]*group
 	changed  line[*group] // the groups that grant must examine again
 	late     line[*share] // the shares whose tries have missed their start times, and need new ones
 	timers   timers
+
+	recorded map[string]int // how many records each group has in the home
+	delayed  func(*group)   // is told when a group's pause or slow rate changes; may be nil
 }
 
 // group is the tasks that share one limit.
@@ -41,6 +44,7 @@ type group struct {
 	schedule
 	name         string
 	wanted, held int
+	unsent       int          // how many of the held permits are granted, but not yet sent or recorded
 	rotation     line[*share] // the shares that want a permit, in round-robin order, except those in account.crowded
 	newest       *share       // the share that has got the group's latest permit
 
@@ -51,20 +55,36 @@ type group struct {
 	timer int       // its index in timers
 }
 
-// countsTries reports whether the number of concurrent tries may be limited: some node declares a Limit.AtOnce, or no
-// node has reported its limit yet.
-func (l *ledger) countsTries() bool {
-	var strictest taskcall.Limit
-	for _, a := range l.accounts {
-		strictest = strictest.And(a.rule.Limit)
-	}
-	return strictest.AtOnce > 0 || !strictest.Set()
+// full reports whether g may get no further permit. Its records enforce the limit. The desks' counts add the tries of nodes
+// whose release declares no Limit.AtOnce, which have none.
+func (l *Ledger) full(g *group) bool {
+	return l.limit.AtOnce > 0 && max(l.recorded[g.name]+g.unsent, g.held) >= l.limit.AtOnce
 }
 
-func (l *ledger) full(g *group) bool { return l.limit.AtOnce > 0 && g.held >= l.limit.AtOnce }
+// countRecords notes that a group has got or lost records.
+func (l *Ledger) countRecords(group string, change int) {
+	put(&l.recorded, group, l.recorded[group]+change)
+	if l.recorded[group] == 0 {
+		remove(&l.recorded, group)
+	}
+	if g := l.groups[group]; g != nil {
+		l.changed.join(g)
+	}
+}
 
-// grant hands out all permits that the limit allows now.
-func (l *ledger) grant(now time.Time) {
+// NextTimer returns when a pause ends or a rate allows a permit; false if no group waits for a time.
+func (l *Ledger) NextTimer() (due time.Time, ok bool) {
+	if len(l.timers) == 0 {
+		return due, false
+	}
+	return l.timers[0].due, true
+}
+
+// Active reports whether any group has tasks or a delay.
+func (l *Ledger) Active() bool { return len(l.groups) > 0 }
+
+// Grant hands out all permits that the limit allows now.
+func (l *Ledger) Grant(now time.Time) {
 	if l.began.IsZero() {
 		l.began = now
 	}
@@ -84,7 +104,7 @@ func (l *ledger) grant(now time.Time) {
 	}
 }
 
-func (l *ledger) chooseLimit() {
+func (l *Ledger) chooseLimit() {
 	var strictest taskcall.Limit
 	for _, a := range l.accounts {
 		if len(a.shares) > 0 {
@@ -102,7 +122,7 @@ func (l *ledger) chooseLimit() {
 
 // serveCrowded grants permits to the groups that were waiting only because a node ran too many tries, as far as that
 // node has room now.
-func (l *ledger) serveCrowded(a *account, now time.Time) {
+func (l *Ledger) serveCrowded(a *Account, now time.Time) {
 	for left := len(a.crowded.places); left > 0 && a.hasRoom(); left-- {
 		switch s := a.crowded.next(); {
 		case !s.hasRoom():
@@ -117,7 +137,7 @@ func (l *ledger) serveCrowded(a *account, now time.Time) {
 
 // serve grants g one permit if it can. It sets a timer instead if g is paused or must wait for its rate, and forgets g
 // if it is idle.
-func (l *ledger) serve(g *group, now time.Time) {
+func (l *Ledger) serve(g *group, now time.Time) {
 	idle := g.wanted == 0 && g.held == 0
 	opens := l.opens(g)
 	if g.wanted == 0 { // keep g until its rate allows another try, or a new task could start too soon
@@ -140,19 +160,22 @@ func (l *ledger) serve(g *group, now time.Time) {
 	}
 }
 
-func (l *ledger) permit(s *share, now time.Time) {
+func (l *Ledger) permit(s *share, now time.Time) {
 	g := s.group
 	if l.limit.PerSecond > 0 {
 		s.timings = append(s.timings, l.takeSlot(g, now))
 	}
 	g.newest = s
-	s.unsent++
+	s.addUnsent(1)
 	s.account.granted.join(s)
 	l.set(s, s.wanted-1, s.held+1)
 }
 
 // announce queues g's pause and next start time for the next update to each node that answers.
-func (l *ledger) announce(g *group) {
+func (l *Ledger) announce(g *group) {
+	if l.delayed != nil {
+		l.delayed(g)
+	}
 	for _, a := range l.accounts {
 		if a.state != absent {
 			a.delayed.join(g.name)
@@ -162,7 +185,7 @@ func (l *ledger) announce(g *group) {
 
 // set changes the counts of a share. It also updates the totals of its group and its account, and queues or dequeues
 // the share according to whether it may get a permit.
-func (l *ledger) set(s *share, wanted, held int) {
+func (l *Ledger) set(s *share, wanted, held int) {
 	g, a := s.group, s.account
 	g.wanted += wanted - s.wanted
 	g.held += held - s.held

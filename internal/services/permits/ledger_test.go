@@ -14,7 +14,7 @@ import (
 // model is a ledger and its desks, with a clock and messages that a test moves by hand.
 type model struct {
 	now    time.Time
-	ledger ledger
+	ledger Ledger
 	sites  []*site
 }
 
@@ -23,7 +23,7 @@ type site struct {
 	desk
 	id        ring.NodeID
 	partition customer
-	running   []*deskGroup
+	running   []*holding
 }
 
 func newModel(nodes int, rule Rule) *model {
@@ -34,18 +34,23 @@ func newModel(nodes int, rule Rule) *model {
 	return m
 }
 
+func (s *site) answer(u *Update, now time.Time) *Report {
+	s.apply(u, now, func(*holding) {})
+	return s.report(u.Survey, now)
+}
+
 func (m *model) exchange() {
 	for _, s := range m.sites {
-		a := m.ledger.account(s.id)
-		for a.state != current || a.hasNews() || !s.changed.empty() {
-			m.ledger.takeReport(a, s.answer(m.ledger.nextUpdate(a, m.now), m.now), m.now)
+		a := m.ledger.Account(s.id)
+		for a.state != current || a.HasNews() || !s.changed.empty() {
+			m.ledger.TakeReport(a, s.answer(m.ledger.NextUpdate(a, m.now), m.now), m.now)
 		}
 	}
 }
 
 func (m *model) grant() {
 	m.exchange()
-	m.ledger.grant(m.now)
+	m.ledger.Grant(m.now)
 	m.exchange()
 }
 
@@ -60,16 +65,16 @@ func (m *model) round() (started []string) {
 
 func (s *site) start() (started []string) {
 	for !s.partition.served.empty() {
-		g, _ := s.take(&s.partition)
-		s.running = append(s.running, g)
-		started = append(started, string(s.id)+g.name)
+		h := s.take(&s.partition)
+		s.running = append(s.running, h)
+		started = append(started, string(s.id)+h.group.name)
 	}
 	return started
 }
 
 func (s *site) finish() {
-	for _, g := range s.running {
-		s.release(g)
+	for _, h := range s.running {
+		s.release(h)
 	}
 	s.running = nil
 }
@@ -151,10 +156,10 @@ func TestStalledPartitionGathersFewPermits(t *testing.T) {
 func TestLostMessagesNeitherExceedNorLeakPermits(t *testing.T) {
 	r := testenv.Rand(t)
 	m := newModel(3, Rule{Limit: taskcall.Limit{AtOnce: 3}, OnNode: 10})
-	updates, reports := make(map[*site]*update), make(map[*site]*report)
+	updates, reports := make(map[*site]*Update), make(map[*site]*Report)
 	for range 20000 {
 		s := m.sites[r.IntN(3)]
-		a := m.ledger.account(s.id)
+		a := m.ledger.Account(s.id)
 		switch action := r.IntN(12); {
 		case action == 0:
 			s.wait("a", r.IntN(6))
@@ -163,23 +168,23 @@ func TestLostMessagesNeitherExceedNorLeakPermits(t *testing.T) {
 		case action == 2:
 			s.finish()
 		case action == 3:
-			m.ledger.suspend(a)
+			m.ledger.Suspend(a)
 			updates[s], reports[s] = nil, nil
 		case reports[s] != nil:
-			m.ledger.takeReport(a, reports[s], m.now)
+			m.ledger.TakeReport(a, reports[s], m.now)
 			updates[s], reports[s] = nil, nil
 		case updates[s] != nil:
 			reports[s] = s.answer(updates[s], m.now)
 		default:
-			updates[s] = m.ledger.nextUpdate(a, m.now)
+			updates[s] = m.ledger.NextUpdate(a, m.now)
 		}
-		m.ledger.grant(m.now)
-		if held := m.sites[0].held + m.sites[1].held + m.sites[2].held; held > 3 {
+		m.ledger.Grant(m.now)
+		if held := len(m.sites[0].held.all()) + len(m.sites[1].held.all()) + len(m.sites[2].held.all()); held > 3 {
 			t.Fatalf("%d permits are out", held)
 		}
 	}
 	for _, s := range m.sites {
-		m.ledger.suspend(m.ledger.account(s.id))
+		m.ledger.Suspend(m.ledger.Account(s.id))
 		s.finish()
 		s.wait("a", 10)
 	}
@@ -202,7 +207,7 @@ func TestIdleGroupsAreForgotten(t *testing.T) {
 	m.round()
 	for _, s := range m.sites {
 		s.sweep(m.now)
-		if s.groups != nil || s.partition.demands != nil || m.ledger.account(s.id).shares != nil {
+		if s.groups != nil || s.partition.demands != nil || m.ledger.Account(s.id).shares != nil {
 			t.Errorf("groups of node %s are left", s.id)
 		}
 	}

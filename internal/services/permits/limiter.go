@@ -6,44 +6,44 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 const (
 	never time.Duration = math.MaxInt64
-	// retryPause is the wait before a failed call is repeated, or a nudge (a request for an update) that has brought no
-	// update.
+	// retryPause is the wait before a failed command or an unanswered nudge is repeated, and between two checks of the leases.
 	retryPause = 200 * time.Millisecond
-	sweepEvery = 2 * heartbeat
+	// heartbeat is the longest time between two syncs of a desk that has groups.
+	heartbeat = 500 * time.Millisecond
+	// pollPause replaces that while the keeper's nudges do not arrive.
+	pollPause  = 20 * time.Millisecond
+	sweepEvery = 2 * time.Second
 )
 
-// limiter is one node's state for the limit of one task name. It always has a desk, which asks for permits. On one node
-// it also has the keeper, which grants them. The keeper sends updates to the desks, and a desk asks for an update with
-// a nudge.
+// limiter connects a node's desk for one task name to the keeper. It sends a sync when the desk has news, when the keeper has
+// nudged it, and at each heartbeat. What changes meanwhile goes with the next, so a busy desk's permits share their commits.
 type limiter struct {
 	*Broker
-	name     Name
-	formerly []string
+	names    []Name // the present one first
+	declared Rule
 	woken    chan struct{}
 
-	mu     sync.Mutex // guards the rest
-	term   term       // the highest keeper's term that this node has seen
-	keeper *keeper    // nil unless this process is the keeper of that term
-	desk   desk
-	lease  lease
-	taken  uint64 // counts the permits that partitions have taken
-	loans  loans
+	mu    sync.Mutex // guards the rest
+	desk  desk
+	older olderLease
+	taken uint64 // counts the permits that partitions have taken
 
-	obeyed     term      // the latest earlier term in which an update arrived
-	lastUpdate uint64    // the sequence number of the last update received in this term
-	updated    time.Time // when the last update of any term arrived; at first, when the broker was opened
-	nudged     time.Time // when the last nudge was sent; zero if an update or a new term has come since
-	unreached  time.Time // when the current series of failed nudges began; zero after a success
-	swept      time.Time
-	cutOff     time.Time // when this node last saw no majority of the members alive
-
-	farewells     map[ring.NodeID]farewell
-	newestProcess map[ring.NodeID]int64 // the highest Process that each member has sent
+	term    uint64 // of the keeper's last reply; 0 if there is none
+	number  uint64 // of the last sync
+	trip    shortestTrip
+	calling bool
+	nudged  bool
+	survey  bool          // the next report must begin a list of all groups
+	pause   time.Duration // how long after sent the next sync is due, if there is no news
+	sent    time.Time
+	next    time.Time // of reply.Next, on the clock of the slots; zero if there is none
+	failed  time.Time // when the last sync failed
+	checked time.Time // the leases
+	swept   time.Time
 }
 
 // change runs fn under the mutex, and wakes the limiter's goroutine to act on the change.
@@ -55,158 +55,136 @@ func (l *limiter) change(fn func()) {
 }
 
 func (l *limiter) run() {
-	timer := time.NewTimer(retryPause)
-	defer timer.Stop()
-	for {
-		timer.Stop()
-		if wait := l.tend(); wait != never {
-			timer.Reset(wait)
+	loop(l.ctx, l.woken, func() time.Duration {
+		if older := l.protocol.Load().older; older != nil {
+			older.Wake(l.names[0])
 		}
-		select {
-		case <-timer.C:
-		case <-l.woken:
-		case <-l.ctx.Done():
-			return
-		}
-	}
-}
-
-// tend does the limiter's periodic work, and sends the nudges and updates that are due. It returns how long to wait
-// before the next call.
-func (l *limiter) tend() time.Duration {
-	members := l.members()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.majority(members, l.alive) {
-		l.cutOff = time.Now()
-	}
-	if time.Since(l.swept) >= sweepEvery {
-		l.desk.sweep(l.now())
-		l.swept = time.Now()
-	}
-	l.checkLease(members)
-	if l.keeper != nil {
-		l.handOverIfAvoided(members)
-	}
-	wait := never
-	if len(l.desk.groups) > 0 {
-		l.nudgeIfDue(l.chooseKeeper(members))
-		wait = retryPause
-	}
-	if l.keeper != nil {
-		wait = min(wait, l.keeper.tend(members))
-	}
-	return wait
-}
-
-// wasCutOff reports whether this node has recently been without a majority. It must then not take an unreachable member
-// for dead: when a split network heals, the others reappear one by one, and have been running tries all along.
-func (l *limiter) wasCutOff() bool { return time.Since(l.cutOff) < l.cfg.Stretch(followTime) }
-
-// nudgeIfDue asks the keeper for an update if the desk has changes to report, or if the keeper is new or has been
-// silent for too long.
-func (l *limiter) nudgeIfDue(keeper ring.NodeID) {
-	orphaned := keeper != l.term.Keeper || l.lastUpdate == 0 || time.Since(l.updated) > heartbeat+2*retryPause
-	needed := orphaned || !l.desk.changed.empty()
-	if needed && time.Since(l.nudged) >= retryPause {
-		l.nudge(keeper)
-	}
-}
-
-func (l *limiter) nudge(to ring.NodeID) {
-	l.nudged = time.Now()
-	in := l.term
-	l.call(to, nil, func(_ *report, failure error) {
-		if l.term == in {
-			l.noteNudge(failure)
-		}
+		return l.tend()
 	})
 }
 
-func (l *limiter) request(to ring.NodeID) Request {
-	return Request{
-		Name: l.name, Formerly: l.formerly, From: l.cfg.Self, To: to, Term: l.term,
-		HoldsNone: l.desk.held == 0 && l.forgottenLoans() == 0, Process: l.process(),
+// tend does the limiter's periodic work, and sends the sync that is due. It returns how long to wait before the next call.
+func (l *limiter) tend() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.swept) >= sweepEvery {
+		l.desk.sweep(l.Now())
+		l.swept = time.Now()
+	}
+	if time.Since(l.checked) >= retryPause {
+		l.checkLeases()
+	}
+	if len(l.desk.groups) == 0 && !l.hasNews() {
+		return never
+	}
+	if l.protocol.Load().records && !l.calling {
+		if wait := l.untilSync(); wait > 0 {
+			return min(wait, retryPause)
+		}
+		l.sync()
+	}
+	return retryPause
+}
+
+func (l *limiter) hasNews() bool {
+	return l.protocol.Load().records && (l.nudged || l.survey || !l.desk.changed.empty() || l.desk.leases.hasNews())
+}
+
+func (l *limiter) untilSync() time.Duration {
+	l.desk.noteDrain(l.cfg.Replicas() == Draining)
+	if l.term == 0 || l.hasNews() {
+		return retryPause - time.Since(l.failed)
+	}
+	return l.pause - time.Since(l.sent)
+}
+
+func (l *limiter) newSync(report *Report) *syncing {
+	l.number++
+	return &syncing{
+		Names: l.names, Term: l.term, Process: l.process, Number: l.number, Trip: l.trip.trip,
+		Longest: l.desk.rule.longestLease(l.cfg.Replicas()), Report: report,
 	}
 }
 
-// call sends an update or a nudge in the background, and then runs done under the mutex.
-func (l *limiter) call(to ring.NodeID, u *update, done func(*report, error)) {
-	request := l.request(to)
-	request.Update = u
+// sync sends the desk's news in the background, and then applies the reply.
+func (l *limiter) sync() {
+	s := l.newSync(l.desk.report(l.survey, l.Now()))
+	l.sent = time.Now()
+	asked := l.desk.ask(s, l.sent)
+	l.calling = true
+	l.nudged = false
+	l.survey = false
 	l.workers.Go(func() {
-		reply, err := l.deliver(&request)
-		if err != nil {
-			l.cfg.Logger.Debug("permits not exchanged", "service", l.name.Service, "task", l.name.Task, "peer", to, "err", err)
-		}
+		var r reply
+		err := l.command(l.ctx, &request{Sync: s}, &r)
 		l.change(func() {
-			l.learn(reply.Term)
-			if reply.Report != nil {
-				l.noteProcess(to, reply.Process)
+			l.calling = false
+			if err != nil || r.Refused != "" || !l.protocol.Load().records {
+				l.desk.unanswered(asked)
+				l.survey = true
+				l.failed = time.Now()
+				return
 			}
-			if u != nil && reply.Report == nil && reply.Term == request.Term && l.term == request.Term {
-				l.beginTerm() // the desk has seen this term's update numbers before this node restarted
-			}
-			done(reply.Report, err)
+			l.takeReply(asked, &r)
 		})
 	})
 }
 
-// learn adopts t if it is higher than the known term. This node then stops being the keeper, if it was.
-func (l *limiter) learn(t term) {
-	if !t.after(l.term) {
-		return
+func (l *limiter) takeReply(asked *question, r *reply) {
+	now := time.Now()
+	if r.Term != l.term {
+		l.term = r.Term
+		l.desk.clock = termClock{}
+		l.trip = shortestTrip{}
 	}
-	deposed := l.keeper != nil && t.Keeper != l.cfg.Self
-	if l.lastUpdate > 0 {
-		l.obeyed = l.term
+	l.trip.note(now.Sub(l.sent), now)
+	l.survey = r.Survey
+	l.next = time.Time{}
+	if r.Next > 0 {
+		l.next = l.Now().Add(r.Next)
 	}
-	l.term = t
-	l.keeper = nil
-	l.desk.clock = termClock{}
-	l.lastUpdate = 0
-	l.unreached = time.Time{}
-	l.nudged = time.Time{}
-	if deposed { // the nudge makes the successor start as keeper, and works even if it cannot call this node
-		l.nudge(t.Keeper)
+	l.pause = heartbeat
+	if r.Poll {
+		l.pause = pollPause
+	}
+	for _, h := range asked.renewed { // after a suspension of the process, notice a lapse before renewing
+		l.checkLease(h, now)
+	}
+	for _, h := range asked.claimed {
+		l.checkLease(h, now)
+	}
+	l.desk.answered(asked, r.Unknown)
+	l.desk.apply(&r.Update, l.Now(), func(h *holding) { l.desk.granted(h, asked) })
+}
+
+// lastSync returns what a node that stops has to say: its releases, and that it wants no permits. It is nil if that is no news.
+func (l *limiter) lastSync() *syncing {
+	if len(l.desk.groups) == 0 && !l.hasNews() {
+		return nil
+	}
+	for _, h := range l.desk.held.all() {
+		if !h.taken {
+			l.desk.release(h)
+		}
+	}
+	s := l.newSync(&Report{Rule: l.desk.rule, Survey: true})
+	l.desk.ask(s, time.Now())
+	return s
+}
+
+// checkLeases interrupts the tries whose leases have ended.
+func (l *limiter) checkLeases() {
+	l.checked = time.Now()
+	for h := range l.desk.held.places {
+		l.checkLease(h, l.checked)
 	}
 }
 
-func (l *limiter) beginTerm() {
-	l.learn(term{Number: l.term.Number + 1, Keeper: l.cfg.Self})
-	l.keeper = &keeper{limiter: l, began: time.Now()}
-}
-
-// serve answers a request for this node. mu is held.
-func (l *limiter) serve(r *Request) Reply {
-	l.learn(r.Term)
-	if r.Farewell {
-		l.noteFarewell(r)
-		return Reply{Term: l.term}
+// checkLease lets a permit lapse if its lease has ended. The only member needs no lease: no other desk can get the permit, and
+// its own reports count the try.
+func (l *limiter) checkLease(h *holding, now time.Time) {
+	ended := now.After(h.ends) && now.After(l.older.covers(h))
+	if ended && !h.lapsed && l.desk.rule.AtOnce > 0 && len(l.cfg.Others()) > 0 {
+		h.lapse()
 	}
-	l.noteProcess(r.From, r.Process)
-	if r.Update == nil {
-		l.takeNudge(r)
-		return Reply{Term: l.term}
-	}
-	u := r.Update
-	if r.Term != l.term || u.Number <= l.lastUpdate {
-		return Reply{Term: l.term}
-	}
-	l.checkLease(l.members()) // after a suspension of the process, notice an expiry before renewing
-	l.lease.renew(u)
-	if u.Number != l.lastUpdate+1 { // an update was missed, as after a restart: drop the grants, and report everything
-		u = &update{Number: u.Number, TermAge: u.TermAge, Survey: true}
-	}
-	answer := l.desk.answer(u, l.now())
-	answer.Idle = time.Since(l.updated)
-	if u.Survey {
-		answer.Obeyed = l.obeyed
-	}
-	answer.Forgotten = l.forgottenLoans()
-	l.loans.note(u, answer)
-	l.lastUpdate = u.Number
-	l.updated = time.Now()
-	l.nudged = time.Time{}
-	return Reply{Term: l.term, Report: answer}
 }

@@ -34,6 +34,14 @@ func (l *line[T]) next() T {
 	return v
 }
 
+// all returns a copy of the values, in their order.
+func (l *line[T]) all() (values []T) {
+	for e := l.order.Front(); e != nil; e = e.Next() {
+		values = append(values, e.Value.(T))
+	}
+	return values
+}
+
 // put and remove work on a map that is nil while it is empty, because Go's maps do not shrink.
 func put[K comparable, V any](m *map[K]V, key K, value V) {
 	if *m == nil {

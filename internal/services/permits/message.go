@@ -1,7 +1,6 @@
 package permits
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -9,11 +8,17 @@ import (
 )
 
 // Capability is the cluster's feature flag for shared limits. Until all members have it, each node enforces the limits
-// on its own.
-const Capability = taskcall.LimitCapability
+// on its own. From RecordsVersion on, permits are records.
+const (
+	Capability     = taskcall.LimitCapability
+	RecordsVersion = 2
+)
 
-// groupsPerMessage bounds the size of an update and of a report.
-const groupsPerMessage = 1024
+// These bound the size of a message, and of the writes of one command.
+const (
+	groupsPerMessage  = 1024
+	permitsPerMessage = 4096
+)
 
 // Name identifies a task that has a limit.
 type Name struct {
@@ -21,48 +26,56 @@ type Name struct {
 	Task    string `json:"task"`
 }
 
-// Request is a message between the keeper, which grants a task's permits, and a node's desk, which uses them. With an
-// Update it comes from the keeper. Otherwise it is a farewell, or a nudge, by which a desk asks the keeper for an
-// update.
-type Request struct {
-	Name   Name        `json:"name"`
-	From   ring.NodeID `json:"from"`
-	To     ring.NodeID `json:"to"` // any other member that receives the request forwards it there
-	Term   term        `json:"term"`
-	Update *update     `json:"update,omitempty"`
-
-	Formerly  []string `json:"formerly,omitempty"`   // the task's earlier names
-	Farewell  bool     `json:"farewell,omitempty"`   // the sender stops, and runs no tries
-	HoldsNone bool     `json:"holds_none,omitempty"` // the sender's desk has no permit
-	Process   int64    `json:"process,omitempty"`    // when the sender was started; 0 from or through release 8
+// request is the body of a command to the home. It has one of its last two fields.
+type request struct {
+	From     ring.NodeID `json:"from"`
+	Greeting *greeting   `json:"greeting,omitempty"`
+	Sync     *syncing    `json:"sync,omitempty"`
 }
 
-// Reply answers a Request.
-type Reply struct {
-	Term   term    `json:"term"`
-	Report *report `json:"report,omitempty"` // nil for a nudge, and for an update that is out of date
+// greeting says what a node knows about the home's past: see head.go.
+type greeting struct {
+	Unused bool `json:"unused,omitempty"` // no try has ever run under a limit in this cluster
+	Young  bool `json:"young,omitempty"`  // the home is too young to have granted a permit
+	Loss   bool `json:"loss,omitempty"`   // the home may have lost records
 
-	Process int64 `json:"process,omitempty"` // as in Request
+	Close   bool `json:"close,omitempty"`   // the cluster goes back to the protocol of release 9
+	Settled bool `json:"settled,omitempty"` // all its tries have records, and it knows of no worker that could run a limited one
 }
 
-// term identifies the period in which one node is the keeper of a task's permits, like a term of Raft.
-type term struct {
-	Number uint64      `json:"number"`
-	Keeper ring.NodeID `json:"keeper"`
+// syncing is all that one desk has to tell the keeper. Each desk has at most one in flight.
+type syncing struct {
+	Names   []Name        `json:"names"`             // the task's present name, and its former ones
+	Term    uint64        `json:"term,omitempty"`    // of the last reply
+	Process uint64        `json:"process"`           // tells the node's processes apart
+	Number  uint64        `json:"number"`            // rises by one
+	Trip    time.Duration `json:"trip,omitempty"`    // the shortest round trip in this term
+	Longest time.Duration `json:"longest,omitempty"` // the longest lease that a try of the task may have
+	Report  *Report       `json:"report"`
+
+	First    uint64   `json:"first"`              // the number for the first permit of the reply; the others follow it
+	Void     uint64   `json:"void,omitempty"`     // so many numbers before First were for replies that have not arrived
+	Released []uint64 `json:"released,omitempty"` // the records to delete
+	Renewed  []uint64 `json:"renewed,omitempty"`  // the records that are still in use
+	Claimed  []record `json:"claimed,omitempty"`  // the records to write without asking: see lease.go
 }
 
-func (t term) after(other term) bool {
-	return cmp.Or(cmp.Compare(t.Number, other.Number), cmp.Compare(t.Keeper, other.Keeper)) > 0
+// reply answers a syncing.
+type reply struct {
+	Update
+	Term    uint64   `json:"term"`              // identifies the keeper
+	Unknown []uint64 `json:"unknown,omitempty"` // those of Renewed that have no record
+	Poll    bool     `json:"poll,omitempty"`    // the keeper's nudges do not reach the desk
+
+	Refused doubt         `json:"refused,omitempty"` // if set, the sync has had no effect, and must be repeated
+	Next    time.Duration `json:"next,omitempty"`    // the time until the ledger's next timer; 0 if it has none
 }
 
-// update carries new grants and delays from the keeper to a desk. Each desk has at most one in flight.
-type update struct {
-	Number uint64  `json:"number"`           // rises by one within a term
+// Update carries new grants and delays from the keeper to a desk.
+type Update struct {
 	Survey bool    `json:"survey,omitempty"` // the desk is to report all its groups
 	Grants []grant `json:"grants,omitempty"`
 	Delays []delay `json:"delays,omitempty"`
-
-	Lease *time.Duration `json:"lease,omitempty"` // how much longer the desk may use its permits
 
 	TermAge time.Duration `json:"term_age,omitempty"` // the time since the keeper's term began: see termClock
 }
@@ -83,25 +96,19 @@ type sentTiming struct {
 	Slot    time.Duration `json:"slot"`
 }
 
-// delay says for how long a group gets no permit. All desks remember long delays, so that a new keeper can learn them.
+// delay says for how long a group gets no permit. The desks remember long delays too, in case the home loses them.
 type delay struct {
 	Group string        `json:"group"`
 	Pause time.Duration `json:"pause,omitempty"` // what is left of the pause that a task's RetryAfter has caused
 	Gap   time.Duration `json:"gap,omitempty"`   // the time until the rate allows the next try
 }
 
-// report is a desk's reply to an update: the groups whose state has changed. Its counts include the permits that this
-// update has granted.
-type report struct {
+// Report has the groups whose state has changed at a desk.
+type Report struct {
 	Rule   Rule    `json:"rule"`
 	Survey bool    `json:"survey,omitempty"` // a list of all groups begins here, and ends with the first report without More
 	More   bool    `json:"more,omitempty"`
 	Groups []usage `json:"groups,omitempty"`
-
-	Idle   time.Duration `json:"idle,omitempty"`  // how long the desk had been without an update before this one
-	Obeyed term          `json:"obeyed,omitzero"` // with Survey: the latest earlier term in which the desk had an update; zero from release 8
-
-	Forgotten time.Duration `json:"forgotten,omitempty"` // how much longer workers may use permits of the node's previous process
 }
 
 // Rule is a limit as the program of one node declares it.
@@ -110,7 +117,22 @@ type Rule struct {
 	OnNode int `json:"on_node"` // the most tries that run at once on the node, in all groups together
 
 	Reserve int `json:"reserve,omitempty"` // how many of OnNode are reserved for groups that run few tries: see share.hasRoom
+
+	Remote        bool          `json:"remote,omitempty"` // the tries run on workers
+	WorkerTimeout time.Duration `json:"-"`
 }
+
+// RuleOf returns the rule of a task.
+func RuleOf(policy *taskcall.Policy) Rule {
+	rule := Rule{Limit: policy.Limit, OnNode: policy.OnNode(), Remote: policy.Remote, WorkerTimeout: policy.WorkerTimeout}
+	if policy.Grouped && policy.AtOnce == 0 && policy.Limit.AtOnce == 0 { // or one hanging group could fill the node
+		rule.Reserve = rule.OnNode / placesPerReserved
+	}
+	return rule
+}
+
+// placesPerReserved sets Rule.Reserve: one in eight of the tries that a node may run at once is reserved for groups that run few.
+const placesPerReserved = 8
 
 // usage is the state of one group at a desk.
 type usage struct {

@@ -18,21 +18,25 @@ type Backlog struct {
 	Pause   time.Duration  `json:"pause,omitempty"` // the remaining time of the pause
 }
 
-// Backlogs returns a service's groups with the most waiting tasks. It covers only the tasks for which this node is the
-// keeper, which grants their permits.
+// Backlogs returns a service's groups with the most waiting tasks. Only the keeper's node has any.
 func (b *Broker) Backlogs(service string, most int) (all []Backlog) {
-	now := b.now()
-	b.each(func(l *limiter) {
-		if l.name.Service != service || l.keeper == nil {
-			return
-		}
-		for _, g := range l.keeper.ledger.groups {
-			if pause := g.delay(g.name, now).Pause; g.wanted > 0 || pause > 0 {
-				all = append(all, Backlog{l.name.Task, g.name, l.keeper.ledger.limit, g.wanted, g.held, pause})
-			}
-		}
-	})
+	if k := b.keeper.Load(); k != nil {
+		all = k.backlogs(service)
+	}
+	if older := b.protocol.Load().older; older != nil {
+		all = append(all, older.Backlogs(service)...)
+	}
 	return Longest(all, most)
+}
+
+// Backlogs returns the groups of a task that have waiting tasks or a pause.
+func (l *Ledger) Backlogs(task string, now time.Time) (all []Backlog) {
+	for _, g := range l.groups {
+		if pause := g.delay(g.name, now).Pause; g.wanted > 0 || pause > 0 {
+			all = append(all, Backlog{task, g.name, l.limit, g.wanted, g.held - g.unsent, pause})
+		}
+	}
+	return all
 }
 
 // Longest sorts backlogs, and returns up to most of them.
@@ -49,7 +53,7 @@ func (b *Broker) Pause(name Name, group string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if g := l.desk.groups[group]; g != nil {
-		return g.delay(group, b.now()).Pause
+		return g.delay(group, b.Now()).Pause
 	}
 	return 0
 }
@@ -59,7 +63,7 @@ func (b *Broker) Lift(name Name, group string) (lifted bool) {
 	l := b.limiterOf(name)
 	l.change(func() {
 		if g := l.desk.groups[group]; g != nil {
-			lifted = l.desk.lift(g, b.now())
+			lifted = l.desk.lift(g, b.Now())
 		}
 	})
 	return lifted
@@ -68,12 +72,12 @@ func (b *Broker) Lift(name Name, group string) (lifted bool) {
 // LiftAll is Lift for all groups of a task, or of a whole service if name.Task is empty. It returns how many pauses it
 // has ended.
 func (b *Broker) LiftAll(name Name) (pauses int) {
-	now := b.now()
+	now := b.Now()
 	b.limitersMu.Lock()
-	name = b.presentName(name, nil)
+	name = b.presentName(name)
 	b.limitersMu.Unlock()
 	b.each(func(l *limiter) {
-		if l.name != (Name{name.Service, cmp.Or(name.Task, l.name.Task)}) {
+		if l.names[0] != (Name{name.Service, cmp.Or(name.Task, l.names[0].Task)}) {
 			return
 		}
 		for _, g := range l.desk.groups {

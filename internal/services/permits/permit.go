@@ -11,24 +11,36 @@ import (
 const renewalTime = 5 * time.Second
 
 // Permit is the right to start one try under a Limit. Call Await before the try starts, and in the end exactly one of
-// Release, GiveBack and Forfeit. It is not safe for concurrent use.
+// Release, GiveBack, Forfeit and Abandon. It is not safe for concurrent use.
 type Permit struct {
-	*timing
+	*holding
 	limiter *limiter
-	group   *deskGroup
-	lease   context.Context
-	adopted uint64 // its number among the desk's adoptions; 0 if the keeper has granted it
 }
 
 // Group returns the group of tasks for which the permit was granted.
 func (p *Permit) Group() string { return p.group.name }
 
-// Lease returns a context that ends when this node's lease on its permits expires. The try must then be interrupted,
-// because the permit may go to another node.
-func (p *Permit) Lease() context.Context { return p.lease }
+// Lease returns a context that ends when the permit's lease lapses. The try must then be interrupted, because the permit
+// may go to another node.
+func (p *Permit) Lease() context.Context {
+	p.limiter.mu.Lock()
+	defer p.limiter.mu.Unlock()
+	return p.context()
+}
 
 // Await returns when the try may start under the rate. If it returns false, the try must not start.
-func (p *Permit) Await(ctx context.Context) bool {
+func (p *Permit) Await(ctx context.Context) bool { return p.awaitSlot(ctx) && p.isValid() }
+
+// isValid looks at the clock itself, since the process may have been suspended.
+func (p *Permit) isValid() bool {
+	l := p.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.checkLease(p.holding, time.Now())
+	return !p.lapsed
+}
+
+func (p *Permit) awaitSlot(ctx context.Context) bool {
 	if p.slot.IsZero() || p.useSlot(ctx) {
 		return true
 	}
@@ -46,7 +58,7 @@ func (p *Permit) Await(ctx context.Context) bool {
 // long ago, or ctx has ended.
 func (p *Permit) useSlot(ctx context.Context) bool {
 	l := p.limiter
-	if now := l.now(); now.After(p.slot) {
+	if now := l.Now(); now.After(p.slot) {
 		l.change(func() { p.group.took = max(p.group.took, now.Sub(p.granted)) })
 	}
 	if !p.sleepUntil(ctx, p.slot) {
@@ -54,11 +66,11 @@ func (p *Permit) useSlot(ctx context.Context) bool {
 	}
 	start, end := p.planStart()
 	// Check the time again after the sleep, during which the process may have been suspended.
-	return !start.After(end) && p.sleepUntil(ctx, start) && !l.now().After(end)
+	return !start.After(end) && p.sleepUntil(ctx, start) && !l.Now().After(end)
 }
 
 func (p *Permit) sleepUntil(ctx context.Context, t time.Time) bool {
-	wait := t.Sub(p.limiter.now())
+	wait := t.Sub(p.limiter.Now())
 	return wait <= 0 || system.Sleep(ctx, wait)
 }
 
@@ -68,7 +80,7 @@ func (p *Permit) planStart() (start, end time.Time) {
 	l := p.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	start = later(l.now(), p.group.nextStart)
+	start = later(l.Now(), p.group.nextStart)
 	end = p.slot.Add(exactGap(l.desk.rule.PerSecond) + catchUp)
 	if !start.After(end) {
 		p.keepDistanceFrom(start)
@@ -102,7 +114,7 @@ func (p *Permit) renew(ctx context.Context) bool {
 	})
 	select {
 	case t := <-renewed:
-		p.timing = &t
+		p.timing = t
 		return true
 	case <-ctx.Done():
 		l.change(func() { p.group.late.leave(renewed) })
@@ -117,7 +129,7 @@ func (p *Permit) Postpone(wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.desk.rule.PerSecond > 0 {
-		p.keepDistanceFrom(l.now().Add(wait))
+		p.keepDistanceFrom(l.Now().Add(wait))
 	}
 }
 
@@ -127,15 +139,15 @@ func (p *Permit) Release(task string, pause time.Duration) {
 	l := p.limiter
 	l.change(func() {
 		if pause > 0 {
-			l.desk.pause(p.group, task, pause, l.now())
+			l.desk.pause(p.group, task, pause, l.Now())
 		}
-		l.desk.release(p.group)
+		l.desk.release(p.holding)
 	})
 }
 
 // GiveBack returns a permit that no try has used.
 func (p *Permit) GiveBack() {
-	p.limiter.change(func() { p.limiter.desk.giveBack(p.group, p.timing) })
+	p.limiter.change(func() { p.limiter.desk.giveBack(p.holding) })
 }
 
 // Forfeit returns an unused permit that was granted long ago. Unlike with GiveBack, it still counts against the rate,

@@ -15,7 +15,7 @@ import "time"
 //     termClock.
 //   - A window lasts for the exact gap of the rate, and catchUp longer.
 //   - So the tries that start within one second have their slots within a second, a round trip, catchUp and one exact gap.
-//     ledger.gap leaves the round trip and catchUp unused in each second. That makes at most one try more than the rate.
+//     Ledger.gap leaves the round trip and catchUp unused in each second. That makes at most one try more than the rate.
 //
 // A missed slot is lost to the group. So the keeper grants permits ahead of their slots, by as much as they have recently
 // taken to reach their tries: the group's lead. A wrong lead costs only throughput.
@@ -32,7 +32,7 @@ const (
 )
 
 // gap is the time between two slots of a group.
-func (l *ledger) gap() time.Duration {
+func (l *Ledger) gap() time.Duration {
 	exact := exactGap(l.limit.PerSecond)
 	unused := (catchUp + l.trip).Seconds()
 	return exact + time.Duration(unused*float64(min(exact, time.Second)))
@@ -46,7 +46,7 @@ func exactGap(perSecond float64) time.Duration {
 }
 
 // chooseTrip sets l.trip to the longest round trip to any node that has tasks, or has had some within the last second.
-func (l *ledger) chooseTrip(now time.Time) {
+func (l *Ledger) chooseTrip(now time.Time) {
 	l.trip = 0
 	for _, a := range l.accounts {
 		if len(a.shares) > 0 {
@@ -59,7 +59,7 @@ func (l *ledger) chooseTrip(now time.Time) {
 }
 
 // nextSlot returns the earliest time for g's next slot.
-func (l *ledger) nextSlot(g *group) time.Time {
+func (l *Ledger) nextSlot(g *group) time.Time {
 	if gap := l.gap(); gap < longGap {
 		return later(g.opens(), l.began.Add(gap))
 	}
@@ -67,7 +67,7 @@ func (l *ledger) nextSlot(g *group) time.Time {
 }
 
 // opens returns the earliest time at which g's next permit is granted.
-func (l *ledger) opens(g *group) time.Time {
+func (l *Ledger) opens(g *group) time.Time {
 	if l.limit.PerSecond == 0 {
 		return g.pausedUntil
 	}
@@ -77,7 +77,7 @@ func (l *ledger) opens(g *group) time.Time {
 
 // takeSlot reserves g's next slot. The slot is at least a round trip from now, because the permit may have to wait for
 // an update that is already in flight to its node.
-func (l *ledger) takeSlot(g *group, now time.Time) timing {
+func (l *Ledger) takeSlot(g *group, now time.Time) timing {
 	slot := later(l.nextSlot(g), now.Add(l.trip))
 	g.lastSlot = slot
 	g.nextTry = slot.Add(l.gap())
@@ -89,7 +89,7 @@ func (l *ledger) takeSlot(g *group, now time.Time) timing {
 }
 
 // renewSlots gives new slots to the tries of a share that have missed theirs.
-func (l *ledger) renewSlots(s *share, now time.Time) {
+func (l *Ledger) renewSlots(s *share, now time.Time) {
 	for len(s.renewed) < s.late {
 		s.renewed = append(s.renewed, l.takeSlot(s.group, now))
 		s.group.newest = nil
@@ -122,13 +122,13 @@ func (d *desk) receiveTiming(g *deskGroup, t sentTiming, sent time.Time) timing 
 //
 // Each update says how old the keeper's term was at its sending. Arrival minus that age is an estimate of when the term
 // began, too late by the update's travel time. termClock keeps the earliest such estimate. So it is never too early,
-// and too late by less than any round trip that the keeper has measured.
+// and too late by less than any round trip between the two.
 type termClock struct{ began, read time.Time }
 
 // clockDrift is the assumed bound on drift: two nodes' clocks diverge by at most one part in 1000.
 const clockDrift = 1000
 
-func (c *termClock) sent(u *update, now time.Time) time.Time {
+func (c *termClock) sent(u *Update, now time.Time) time.Time {
 	if u.TermAge == 0 {
 		return now
 	}
@@ -141,14 +141,18 @@ func (c *termClock) sent(u *update, now time.Time) time.Time {
 	return c.began.Add(u.TermAge)
 }
 
-// noteTrip updates the shortest round trip to a desk, which bounds the error of that desk's termClock. The old minimum
-// grows with its age at twice the drift, since the clocks may have drifted one way while termClock has allowed for the
-// other. It is discarded if the desk reports all its groups anew (survey), because the desk may have restarted and lost
-// its termClock.
-func (a *account) noteTrip(trip time.Duration, survey bool, now time.Time) {
-	if !survey {
-		trip = min(trip, a.trip+2*now.Sub(a.measured)/clockDrift)
+// shortestTrip is the shortest round trip between a desk and its keeper, which bounds the error of that desk's termClock. The
+// old minimum grows with its age at twice the drift, since the clocks may have drifted one way while termClock has allowed
+// for the other.
+type shortestTrip struct {
+	trip     time.Duration
+	measured time.Time // when the latest round trip ended; zero if there was none
+}
+
+func (s *shortestTrip) note(trip time.Duration, now time.Time) {
+	if !s.measured.IsZero() {
+		trip = min(trip, s.trip+2*now.Sub(s.measured)/clockDrift)
 	}
-	a.trip = trip
-	a.measured = now
+	s.trip = trip
+	s.measured = now
 }

@@ -31,8 +31,7 @@ func (w *Waiter) Take(most int) (all []Permit) {
 	l := w.limiter
 	l.change(func() {
 		for len(all) < most && !w.customer.served.empty() {
-			group, timing := l.desk.take(&w.customer)
-			all = append(all, Permit{limiter: l, group: group, timing: timing, lease: l.lease.context()})
+			all = append(all, Permit{limiter: l, holding: l.desk.take(&w.customer)})
 			l.taken++
 		}
 	})

@@ -47,6 +47,8 @@ const (
 	LeaseMargin = 10 * time.Second
 	// Lease is the longest lease without a WorkerTimeout.
 	Lease = LossTime - LeaseMargin
+	// StartMargin is how late a try under a rate may reach its worker, beyond the worker's usual round trip.
+	StartMargin = 250 * time.Millisecond
 )
 
 // Poll asks for tries.
@@ -90,6 +92,7 @@ type Try struct {
 	TimeoutMS   int64 `json:"timeout_ms,omitempty"`   // how long the function may run
 	HeartbeatMS int64 `json:"heartbeat_ms,omitempty"` // how long it may go without a beat
 	LeaseMS     int64 `json:"lease_ms"`               // when it must be stopped unless a report is answered, from the sending of the poll
+	StartMS     int64 `json:"start_ms,omitempty"`     // under a rate: when it must start or be given back, from the sending of the poll, without the round trip
 
 	Traceparent string `json:"traceparent,omitempty"` // the span of the try, as in W3C Trace Context
 	Tracestate  string `json:"tracestate,omitempty"`

@@ -13,13 +13,13 @@ import (
 
 // claim commits the claim of a try that is about to start, and returns the record. It fails if the record has changed since
 // the task was picked. The claim may be committed even if ok is false.
-func (t *taskTry) claim(token uint64, workerTimeout time.Duration) (_ calls.Call, ok bool) {
+func (t *taskTry) claim(token uint64, workerTimeout time.Duration, permit uint64) (_ calls.Call, ok bool) {
 	claimed := make(chan calls.Call, 1) // the command may outlast RunOwn
 	err := t.r.v.RunOwn(t.ctx, false, func(store calls.Store, _ calls.Leader) error {
 		if !t.counts(store) || t.ctx.Err() != nil || t.r.v.Paused() || !t.r.v.May(admission.Timer) {
 			return store.Tx.Err()
 		}
-		c, err := store.ClaimWithin(t.key, token, workerTimeout)
+		c, err := store.ClaimWithin(t.key, token, workerTimeout, permit)
 		own := t.call
 		own.Claim = c.Claim
 		own.Error = c.Error

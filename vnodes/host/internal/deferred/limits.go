@@ -26,10 +26,6 @@ const (
 	largestSample  = 1024
 )
 
-// placesPerReserved sets permits.Rule.Reserve: one in eight of the tries that a node may run at once is reserved for
-// groups that run few.
-const placesPerReserved = 8
-
 // queueRoom is how many tasks of one name a queue holds before it leaves further tasks of large groups on disk: see
 // tasks.Overflow. That many entries take about 250 MB.
 const queueRoom = 1 << 20
@@ -38,10 +34,11 @@ const queueRoom = 1 << 20
 type limitedClass struct {
 	queue        tasks.Queue
 	waiter       *permits.Waiter
-	asking       bool     // permits are requested for the queue's tasks; false while the partition could not start them
-	lacksWorkers bool     // so it asks for no permits: see runner.lacksWorkers
-	sample       int      // how many waiting tasks the next sample checks for cancels
-	sort         *sorting // the running computation of new tasks' groups; nil if there is none
+	asking       bool      // permits are requested for the queue's tasks; false while the partition could not start them
+	lacksWorkers bool      // so it asks for no permits: see runner.lacksWorkers
+	withdrawn    time.Time // when a try with a permit has last found no poll
+	sample       int       // how many waiting tasks the next sample checks for cancels
+	sort         *sorting  // the running computation of new tasks' groups; nil if there is none
 }
 
 // sorting is a job that computes the group of each newly found task. That calls the service's code, which may be slow,
@@ -87,6 +84,7 @@ func (l *limitedClass) needsStep(now uint64) bool {
 // askForPermits switches the partition's requests for permits on or off. A partition that cannot start tasks must leave
 // the permits to others.
 func (ts *startedTasks) askForPermits(mayStart bool) {
+	ts.mayAsk = mayStart
 	for _, l := range ts.limited {
 		on := mayStart && !l.lacksWorkers
 		if l.asking == on {
@@ -210,7 +208,7 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 	}
 	for class, l := range ts.limited {
 		r.warnIfLimitIsLocal(class.Name)
-		l.lacksWorkers = class.Remote && r.lacksWorkers(class)
+		l.lacksWorkers = r.lacksWorkers(class, l)
 		l.queue.Refill(&ts.backlog)
 		if l.first() == tasks.End.Time {
 			delete(ts.limited, class)
@@ -222,19 +220,11 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 func (r *runner) newLimitedClass(of *calls.Call) *limitedClass {
 	policy, _ := r.v.Service.TaskPolicy(of.Body) // cannot fail: the same lookup has found the task's Limit
 	queue := tasks.Queue{Overflow: tasks.Overflow{Room: queueRoom}}
-	return &limitedClass{queue: queue, waiter: r.Permits.NewWaiter(r.limitName(&policy), ruleOf(&policy), r.woken), sample: smallestSample}
+	return &limitedClass{queue: queue, waiter: r.Permits.NewWaiter(r.limitName(&policy), permits.RuleOf(&policy), r.woken), sample: smallestSample}
 }
 
 func (r *runner) limitName(policy *taskcall.Policy) permits.Name {
 	return permits.Name{Service: r.v.Service.Name, Task: policy.Name}
-}
-
-func ruleOf(policy *taskcall.Policy) permits.Rule {
-	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode()}
-	if policy.Grouped && policy.AtOnce == 0 && policy.Limit.AtOnce == 0 { // or one hanging group could fill the node
-		rule.Reserve = rule.OnNode / placesPerReserved
-	}
-	return rule
 }
 
 func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {

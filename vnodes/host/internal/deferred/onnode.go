@@ -51,7 +51,7 @@ func (n onNode) execute(t *taskTry) (_ ending, ok bool) {
 		return ending{how: startedBefore}, true
 	}
 	if t.policy.AtMostOnce {
-		if _, claimed := t.claim(t.entry.Token, 0); !claimed {
+		if _, claimed := t.claim(t.entry.Token, 0, 0); !claimed {
 			t.releasePermit(nil)
 			return ending{how: notStarted}, true
 		}

@@ -126,6 +126,7 @@ func (r *runner) run() {
 		if r.tasks != nil && !r.mayStartTasks() {
 			r.tasks.askForPermits(false)
 		}
+		r.followWorkers()
 		r.publishDue()
 		r.survey()
 		r.countIfDue()

@@ -68,7 +68,7 @@ func (s *taskStep) claimSequels(store calls.Store) error {
 		if !q.add(&next) {
 			return nil
 		}
-		if _, err := store.ClaimWithin(key, next.Token, next.timeout); err != nil {
+		if _, err := store.ClaimWithin(key, next.Token, next.timeout, 0); err != nil {
 			return err
 		}
 		q.offers = slices.Delete(q.offers, at, at+1)

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/header"
@@ -135,11 +136,7 @@ func (s *standIn) execute(t *taskTry) (_ ending, ok bool) {
 		s.dismiss(t)
 		return ending{how: notStarted}, true
 	}
-	if t.permit != nil {
-		release := context.AfterFunc(t.permit.Lease(), s.link.Withdraw)
-		defer release()
-	}
-	if !s.link.AwaitPoll(t.ctx) {
+	if !s.awaitPoll(t) {
 		s.dismiss(t)
 		t.releasePlace()
 		t.r.post(func(n *news) { n.withdrawn = append(n.withdrawn, t) })
@@ -150,6 +147,18 @@ func (s *standIn) execute(t *taskTry) (_ ending, ok bool) {
 		return e, true
 	}
 	return s.follow(t)
+}
+
+// slotPatience is how long a try with a permit waits for a poll. A worker has had a free slot, but other tries may have got that.
+const slotPatience = 100 * time.Millisecond
+
+func (s *standIn) awaitPoll(t *taskTry) bool {
+	if t.permit == nil {
+		return s.link.AwaitPoll(t.ctx)
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, t.r.Wait(slotPatience, roundtrip.Stream))
+	defer cancel()
+	return s.link.AwaitPoll(ctx)
 }
 
 // follow waits for the end of a try that a worker has.
@@ -182,9 +191,13 @@ var errUndelivered = errors.New("the try has not reached its worker, and is made
 func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
 	stored := t.r.workerTimeout(&t.policy)
 	s.setTimeout(stored)
-	claimed, ok := t.claim(s.link.Token(), stored)
+	var permit uint64
+	if t.permit != nil {
+		permit = t.permit.Lend(t.ctx, s.timeout)
+	}
+	claimed, ok := t.claim(s.link.Token(), stored, permit)
 	if ok && t.permit != nil {
-		ok = t.permit.Lease().Err() == nil && t.permit.Await(t.ctx)
+		ok = t.permit.Await(t.ctx)
 	}
 	if ok && s.prepared.Spaced {
 		wait, answer := s.remote.Space(t.call.Body, time.Now().Add(t.Skipped()))
@@ -242,7 +255,7 @@ func (s *standIn) adopt(t *taskTry) {
 		for !known && system.Sleep(t.ctx, recheck) {
 			group, known = t.r.GroupOf(t.r.v.Service, t.r.v.ID.Partition, t.call)
 		}
-		t.permit = t.r.Permits.Adopt(t.r.limitName(&t.policy), ruleOf(&t.policy), group)
+		t.permit = t.r.Permits.Adopt(t.r.limitName(&t.policy), permits.RuleOf(&t.policy), group, t.call.Permit, t.call.WorkerTimeout)
 	}
 	s.loan.Store(t.permit)
 	t.Try = t.r.v.BeginTry(&t.call)
@@ -302,13 +315,12 @@ func (s *standIn) dismiss(t *taskTry) {
 	}
 }
 
-// leave leaves a running try to the partition's next leader. Its permit stays counted while the worker may rely on it.
+// leave leaves a running try, and its permit, to the partition's next leader.
 func (s *standIn) leave(t *taskTry) {
 	lentUntil := s.link.Close(false)
 	t.End(nil)
 	t.releasePlace()
-	const timeToReturn = time.Second
-	if t.permit != nil && system.Sleep(t.r.Tries.Ctx, time.Until(lentUntil.Add(timeToReturn))) {
-		t.permit.Forfeit()
+	if t.permit != nil {
+		t.permit.Abandon(t.r.Tries.Ctx, lentUntil)
 	}
 }

@@ -15,6 +15,7 @@ import (
 type startedTasks struct {
 	tries    map[uint64]*taskTry // the started tries, by their task's Identity, until a step has committed the outcome
 	limited  map[tasks.Class]*limitedClass
+	mayAsk   bool // for permits, as far as the partition goes: see askForPermits
 	outcomes []tasks.Outcome
 	sequels  *sequels // for the next step; nil unless a worker offers its slot
 	backlog  tasks.Backlog

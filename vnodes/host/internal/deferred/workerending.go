@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
@@ -33,8 +35,21 @@ func (s *standIn) endingOf(t *taskTry, seen *exchange.Ending) ending {
 	if e.err == nil && t.r.Handlers.Witnessed() {
 		t.askWitness(&e, seen.Worker)
 	}
-	t.releasePermit(e.err)
+	s.releasePermit(t, seen, e.err)
 	return e
+}
+
+// releasePermit waits for the end of the worker's lease, if the worker may not have heard that it must stop.
+func (s *standIn) releasePermit(t *taskTry, seen *exchange.Ending, failure error) {
+	if t.permit == nil || !seen.Unaware {
+		t.releasePermit(failure)
+		return
+	}
+	t.r.Tries.Go(func() {
+		if system.Sleep(t.r.Tries.Ctx, work.Lease) { // no lease ends later than that after a time limit
+			t.releasePermit(failure)
+		}
+	})
 }
 
 // outwaits reports whether the task's outcome must wait for a function that has ignored its cancel. As on a node, that is so

@@ -28,7 +28,11 @@ const maxAdoptions = 1024
 
 // isServed reports whether the tasks of a class may start, as far as workers are concerned.
 func (r *runner) isServed(class tasks.Class) bool {
-	return !class.Remote || r.Workers.Serves(exchange.Kind{Service: r.v.Service.Name, Task: class.Name, Queue: class.Queue})
+	return !class.Remote || r.Workers.Serves(r.kindOfClass(class))
+}
+
+func (r *runner) kindOfClass(class tasks.Class) exchange.Kind {
+	return exchange.Kind{Service: r.v.Service.Name, Task: class.Name, Queue: class.Queue}
 }
 
 // workerTimeout returns the WorkerTimeout for the claim of a new try; 0 for the default.
@@ -51,20 +55,27 @@ func (r *runner) workerTimeout(policy *taskcall.Policy) time.Duration {
 func (ts *startedTasks) forgetWithdrawn(t *taskTry) {
 	ts.backlog.Notice(min(t.call.Time, t.movedTo))
 	delete(ts.tries, t.call.Identity())
+	if l := ts.limited[t.class]; l != nil {
+		l.withdrawn = time.Now()
+	}
 }
 
-// lacksWorkers reports whether a class with a Limit should leave the permits to others: no worker serves it, or its workers
-// have yet to take the tries that have permits already.
-func (r *runner) lacksWorkers(class tasks.Class) bool {
-	if !r.isServed(class) {
-		return true
+// lacksWorkers reports whether a class with a Limit should leave the permits to others: no worker has a free slot for it, or
+// it has just had more permits than there were slots.
+func (r *runner) lacksWorkers(class tasks.Class, l *limitedClass) bool {
+	return class.Remote && (time.Since(l.withdrawn) < recheck || !r.Workers.HasFreeSlot(r.kindOfClass(class)))
+}
+
+// followWorkers asks for permits, or stops that, as soon as workers get or lose their free slots.
+func (r *runner) followWorkers() {
+	ts := r.tasks
+	if ts == nil || len(ts.limited) == 0 {
+		return
 	}
-	for _, t := range r.tasks.tries {
-		if t.class == class && t.token() == 0 && time.Since(t.began) >= recheck {
-			return true
-		}
+	for class, l := range ts.limited {
+		l.lacksWorkers = r.lacksWorkers(class, l)
 	}
-	return false
+	ts.askForPermits(ts.mayAsk)
 }
 
 // findAdoptions looks up the claims for which workers have asked. A scan would find them too, but there is none while

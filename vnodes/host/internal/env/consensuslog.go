@@ -77,7 +77,7 @@ func (e *Env) markUnapplied(further ...storage.Change) error {
 	r := e.Rings.Ring()
 	for _, svc := range e.AllServices() {
 		mayBeExact := svc.Info.Exact != nil || e.IsIdle(svc.Name)
-		if !mayBeExact || e.pinned(svc).Replicas(r) == 1 {
+		if !mayBeExact || svc.Dormant(r) || e.pinned(svc).Replicas(r) == 1 {
 			continue
 		}
 		for p := range ring.Partition(r.Q()) { // the metadata here may not know all slots of this node yet

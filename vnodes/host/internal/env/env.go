@@ -42,6 +42,7 @@ type Env struct {
 	Rings     Rings
 	Transfers Transfers
 	Services  map[uint32]*service.Service
+	Listed    []*service.Service // those of Services that are not built in
 
 	Successor    bool     // it has come from OpenNext, so the node has not been away
 	base         string   // Config.Dir as it was given; see dirOf
@@ -161,6 +162,9 @@ func (e *Env) register(services []vnodes.Service) error {
 		}
 		svc.Warn = func(key []byte, w vnodes.Warning) { e.Warnings.Raise(s.Name, key, w) }
 		e.Services[svc.ID] = svc
+		if !svc.BuiltIn {
+			e.Listed = append(e.Listed, svc)
+		}
 		if typed, ok := svc.Proto.(optional.TypeDoubter); ok {
 			for _, w := range typed.DoubtfulTypes() {
 				e.Warnings.Raise(s.Name, nil, w)

@@ -151,7 +151,7 @@ func (e *Env) diskOptions() storage.Options {
 // PinReplicas journals the N of new services and gives the others the N of their first
 // registration: with another, new slots would be empty and answer "not found".
 func (e *Env) PinReplicas() error {
-	for _, svc := range e.Services {
+	for _, svc := range e.Listed {
 		n, err := e.Journal.Replicas(svc.Name, svc.N)
 		if err != nil {
 			return fmt.Errorf("note the replicas of service %s: %w", svc.Name, err)

@@ -124,7 +124,7 @@ func (e *Env) warnOfAcceptedLosses(found folderState) {
 		return
 	}
 	concernsAll := found.isDistrusted() || slices.ContainsFunc(accepted, func(name string) bool { return !holdsRecords(name) })
-	for _, svc := range e.Services {
+	for _, svc := range e.Listed {
 		var partitions []string
 		for p := range ring.Partition(e.Rings.Ring().Q()) {
 			_, lacks := slices.BinarySearch(accepted, svc.File(p))

@@ -116,7 +116,7 @@ func (e *Env) OpenNext(r *ring.Ring, openFiles int) (*Env, error) {
 	next.Warnings = e.Warnings
 	// The switch waits until no member has hints, so there are no leases to know of.
 	changes := []storage.Change{{Key: journal.NewcomerKey}, storage.Raise(journal.RemovedKey, e.Journal.Uint64(journal.RemovedKey))}
-	for _, svc := range e.Services {
+	for _, svc := range e.Listed {
 		changes = append(changes, storage.Change{Key: journal.ReplicasPrefix + svc.Name, Value: []byte(strconv.Itoa(svc.N))})
 		next.Services[svc.ID].N = svc.N
 	}

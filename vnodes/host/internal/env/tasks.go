@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/permits"
@@ -53,18 +54,26 @@ func (e *Env) GroupOf(svc *service.Service, p ring.Partition, c calls.Call) (gro
 	return string(result.Reply), true
 }
 
-// declareLimits tells the broker all names of the tasks that have a Limit.
+// declareLimits tells the broker and the exchange of the tasks that have a Limit.
 func (e *Env) declareLimits() {
 	for _, svc := range e.Services {
 		for _, policy := range svc.TaskPolicies() {
-			name := permits.Name{Service: svc.Name, Task: policy.Name}
-			if policy.Limit.Set() {
-				e.Permits.Declare(name, policy.FormerNames())
+			if !policy.Limit.Set() {
+				continue
 			}
-			if policy.Remote && policy.Limit.AtOnce > 0 {
-				e.Permits.DeclareLoans(name)
+			e.Permits.Declare(permits.Name{Service: svc.Name, Task: policy.Name}, policy.FormerNames(), permits.RuleOf(&policy))
+			if policy.Remote {
+				e.Workers.DeclareLimited(svc.Name, policy.Name)
 			}
 		}
+	}
+}
+
+// NoteLoss must be called before a slot serves that may lack committed writes. It does not block.
+func (e *Env) NoteLoss(id service.VnodeID, why string) {
+	if e.Services[id.Service].BuiltIn && id.Partition == builtin.PermitsHome {
+		e.Log.Warn("records of permits may have been lost: tasks with a Limit wait for the longest lease", "reason", why)
+		e.Permits.NoteLoss()
 	}
 }
 

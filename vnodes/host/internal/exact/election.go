@@ -214,6 +214,9 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	case g.core.Leads():
 		g.wantedUntil = 0
 		g.set.counts.elections.Add(1)
+		if g.core.WonAfterLoss() {
+			g.NoteLoss(g.v.ID, "too few replicas have their logs")
+		}
 		if handingOver { // re-elected after a failed hand-over: delay the next, so that the successor can recover
 			g.handOverAt = now
 		}

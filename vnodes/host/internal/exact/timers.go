@@ -101,7 +101,7 @@ func (g *group) keepLimit(now time.Duration) int {
 	if g.set.keptBytes.Load() < keepBytes || now < g.keepUntil {
 		return maxUnapplied
 	}
-	return keepBytes / g.v.Service.Partitions / len(g.Services)
+	return keepBytes / g.v.Service.Partitions / max(len(g.Listed), 1)
 }
 
 // keepFor lets the group keep more entries than its share of keepBytes, for the time d.

@@ -70,7 +70,7 @@ func (h *outbound) switchOver(ctx context.Context) error {
 
 // sealTimeout is how long writers may be paused: the last changes of each service are sent, and the target verifies them.
 func sealTimeout(e *env.Env) time.Duration {
-	return e.Wait(e.Config.SealTimeout, 2*roundtrip.Stream+len(e.Services))
+	return e.Wait(e.Config.SealTimeout, 2*roundtrip.Stream+len(e.Listed))
 }
 
 // hearsLeader reports whether raft is likely to commit a switch at once.

@@ -32,7 +32,7 @@ func (l *Part) Failures() (all []Failures) {
 func (l *Part) HasLead() bool { return len(l.withLead()) > 0 }
 
 func (l *Part) withLead() (all []*service.Service) {
-	for _, svc := range l.env.Services {
+	for _, svc := range l.env.Listed {
 		if _, ok := svc.Proto.(vnodes.Leader); ok {
 			all = append(all, svc)
 		}

@@ -270,6 +270,7 @@ func (ls *losses) AcceptLosses(seen []string) {
 			ls.Log.Warn("loss accepted", "service", ls.Services[id.Service].Name, "partition", id.Partition, "nodes", x.lost)
 			*x = openLoss{accepted: x.lost}
 			ls.ReleaseFolder()
+			ls.NoteLoss(id, "an operator has accepted a loss")
 		}
 	}
 }

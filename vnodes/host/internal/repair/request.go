@@ -100,7 +100,7 @@ func (r *RepairRun) note(p ring.Partition, missed []ring.NodeID, t CompareTally,
 // repairPartition compares every record of p. While p is moving or a replica is catching up it
 // retries, for RepairPatience at most.
 func (ae *antiEntropy) repairPartition(p ring.Partition) (missed []ring.NodeID, all CompareTally, err error) {
-	ctx, cancel := context.WithTimeout(ae.Ctx, ae.Wait(ae.Config.RepairPatience, roundtrip.Request*len(ae.Services)))
+	ctx, cancel := context.WithTimeout(ae.Ctx, ae.Wait(ae.Config.RepairPatience, roundtrip.Request*len(ae.Listed)))
 	defer cancel()
 	for wait := (system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}); ; {
 		var o compareOutcome

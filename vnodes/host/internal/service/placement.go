@@ -22,7 +22,19 @@ func (s *Service) Slot(p ring.Partition) VnodeID { return VnodeID{Service: s.ID,
 
 // Replicas is how many places of a partition's list the service uses.
 func (s *Service) Replicas(r *ring.Ring) int {
+	if s.Dormant(r) {
+		return 0
+	}
 	return cmp.Or(s.Count(r).N, r.N)
+}
+
+// Dormant reports whether the service is built in, and has no slots in r.
+func (s *Service) Dormant(r *ring.Ring) bool {
+	if !s.BuiltIn {
+		return false
+	}
+	_, listed := r.Policy.Services[s.Name]
+	return !listed
 }
 
 // Count is the service's replica count in the metadata, or else that of its first registration here.
@@ -34,7 +46,12 @@ func (s *Service) Count(r *ring.Ring) ring.Count {
 }
 
 // Staying is how many slots remain when the replica count has been lowered.
-func (s *Service) Staying(r *ring.Ring) int { return cmp.Or(s.Count(r).Wanted(), r.N) }
+func (s *Service) Staying(r *ring.Ring) int {
+	if s.Dormant(r) {
+		return 0
+	}
+	return cmp.Or(s.Count(r).Wanted(), r.N)
+}
 
 // PlacedOn reports whether ring r gives node a slot of p.
 func (s *Service) PlacedOn(r *ring.Ring, p ring.Partition, node ring.NodeID) bool {

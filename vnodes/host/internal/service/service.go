@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -58,6 +59,8 @@ type Service struct {
 	// Warn raises a warning outside a call. It may be nil.
 	Warn func(key []byte, w vnodes.Warning)
 
+	BuiltIn bool // see package builtin. Nothing that an operator or another release sees lists it
+
 	Index      int // among the services of the node, from 0
 	Partitions int
 }
@@ -78,6 +81,7 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 			return nil, fmt.Errorf("service %s: %w", s.Name, err)
 		}
 	}
+	svc.BuiltIn = s.Name == builtin.Permits
 	svc.Merger, _ = svc.Proto.(vnodes.Merger)
 	svc.judge, _ = svc.Proto.(vnodes.Superseder)
 	svc.blind, _ = svc.Proto.(vnodes.BlindCommander)

@@ -60,6 +60,7 @@ type Call struct {
 	OfTry bool        // it is a command that a running task makes, and has no record
 
 	WorkerTimeout time.Duration // with which the worker's try in Claim has begun; 0 for the default
+	Permit        uint64        // the number of that try's permit; 0 if it has none
 	LostTry       uint64        // the token of a worker's try that was given up, until the next claim: its success still counts
 
 	TaskTries *txstate.FailedTries // of a result whose task had failed before; not stored

@@ -41,11 +41,12 @@ func (store Store) Admits(key []byte, token uint64) bool {
 // Claim makes the try with that token the only one that counts for the task under key, which must exist. An earlier
 // claim counts as interrupted. The record keeps its key, by which a node knows a task that has ended its process.
 func (store Store) Claim(key []byte, token uint64) (Call, error) {
-	return store.ClaimWithin(key, token, 0)
+	return store.ClaimWithin(key, token, 0, 0)
 }
 
-// ClaimWithin is Claim for a try with a WorkerTimeout. Later leaders must obey that, whatever their release declares.
-func (store Store) ClaimWithin(key []byte, token uint64, workerTimeout time.Duration) (Call, error) {
+// ClaimWithin is Claim for a try on a worker. Later leaders must obey its WorkerTimeout, whatever their release declares, and
+// renew its permit.
+func (store Store) ClaimWithin(key []byte, token uint64, workerTimeout time.Duration, permit uint64) (Call, error) {
 	before, _ := store.Tx.Get(key)
 	c, err := Parse(key, before)
 	if err != nil || c.Claim.Token == token {
@@ -57,6 +58,7 @@ func (store Store) ClaimWithin(key []byte, token uint64, workerTimeout time.Dura
 	c.Claim.Token = token
 	c.Last = LastCommand{}
 	c.WorkerTimeout = workerTimeout
+	c.Permit = permit
 	store.forgetLostTry(&c)
 	c.LostTry = 0
 	return c, store.rewrite(key, before, &c)

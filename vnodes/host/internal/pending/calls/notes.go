@@ -24,12 +24,13 @@ import (
 //	claim         "\xfe" | token, 16 digits | interrupted, 2 digits
 //	first due     "\xfe#due " | time | ";"
 //	last command  "\xfe#" | token, number and code, each before a space | reply in base64 | ";"
-//	worker        "\xfe#worker " | lost try, a space, WorkerTimeout in milliseconds | ";"
+//	worker        "\xfe#worker " | lost try, a space, WorkerTimeout in milliseconds | a space and the permit, if any | ";"
 //	tracestate    "\xfe#state " | tracestate in base64 | ";"
 //
 // A chain looks like an invalid trace, and a tracestate like an invalid last command, because older releases skip those.
 // A first due time also looks like an invalid last command. No call has both, since only tasks have a last command.
-// So does a worker's note, unless it follows a last command. It then has a WorkerTimeout, which prevents a rollback.
+// So does a worker's note, unless it follows a last command. It then has a WorkerTimeout, which prevents a rollback, or
+// a permit, which release 9 keeps as a part of the error.
 // A last command repeats the token, because release 5 keeps it as text even when another try claims the task.
 //
 // [Call.AppendNotes] is the only writer of this form, and [Call.CutNotes] its only reader. Each note needs a disguise
@@ -83,7 +84,7 @@ func (c *Call) AppendNotes(b []byte, set Notes) []byte {
 		b = appendLastCommand(b, c.Last, c.Claim.Token)
 	}
 	if set.has(workerNote) {
-		b = appendWorker(b, c.LostTry, c.WorkerTimeout)
+		b = c.appendWorker(b)
 	}
 	if set.has(TraceStateNote) {
 		b = appendTraceState(b, c.Trace)
@@ -110,7 +111,7 @@ func (c *Call) CutNotes(b []byte, set Notes) (rest []byte) {
 		c.Last, b = cutLastCommand(b, c.Claim.Token)
 	}
 	if set.has(workerNote) && beginsWithWorker(b) {
-		c.LostTry, c.WorkerTimeout, b = cutWorker(b)
+		b = c.cutWorker(b)
 	}
 	if set.has(TraceStateNote) {
 		b = cutTraceState(b, c.Trace)
@@ -218,26 +219,34 @@ func cutLastCommand(b []byte, token uint64) (_ LastCommand, rest []byte) {
 	return l, rest
 }
 
-func appendWorker(b []byte, lostTry uint64, timeout time.Duration) []byte {
-	if lostTry == 0 && timeout == 0 {
+func (c *Call) appendWorker(b []byte) []byte {
+	if c.LostTry == 0 && c.WorkerTimeout == 0 && c.Permit == 0 {
 		return b
 	}
-	return fmt.Appendf(b, "%s%x %x;", workerMarker, lostTry, timeout.Milliseconds())
+	b = fmt.Appendf(b, "%s%x %x", workerMarker, c.LostTry, c.WorkerTimeout.Milliseconds())
+	if c.Permit != 0 {
+		b = fmt.Appendf(b, " %x", c.Permit)
+	}
+	return append(b, ';')
 }
 
 func beginsWithWorker(b []byte) bool {
 	return len(b) > len(workerMarker) && string(b[:len(workerMarker)]) == workerMarker
 }
 
-func cutWorker(b []byte) (lostTry uint64, timeout time.Duration, rest []byte) {
+func (c *Call) cutWorker(b []byte) (rest []byte) {
 	text, rest, _ := bytes.Cut(b[len(workerMarker):], []byte(";"))
-	token, millis, _ := bytes.Cut(text, []byte(" "))
+	token, text, _ := bytes.Cut(text, []byte(" "))
+	millis, permit, _ := bytes.Cut(text, []byte(" "))
 	lostTry, badToken := strconv.ParseUint(string(token), 16, 64)
 	ms, badTime := strconv.ParseInt(string(millis), 16, 64)
 	if badToken != nil || badTime != nil {
-		return 0, 0, rest
+		return rest
 	}
-	return lostTry, time.Duration(ms) * time.Millisecond, rest
+	c.LostTry = lostTry
+	c.WorkerTimeout = time.Duration(ms) * time.Millisecond
+	c.Permit, _ = strconv.ParseUint(string(permit), 16, 64) // 0 if there is none
+	return rest
 }
 
 func appendTraceState(b []byte, trace *calltrace.Link) []byte {

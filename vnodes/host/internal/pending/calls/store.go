@@ -62,6 +62,7 @@ func (store Store) Add(c Call) error {
 func (store Store) Put(c *Call) (err error) {
 	c.Claim.Token = 0
 	c.WorkerTimeout = 0
+	c.Permit = 0
 	if !c.isWork() || !store.KeepsChains() {
 		c.Chain = Chain{}
 	}

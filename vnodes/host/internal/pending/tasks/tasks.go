@@ -46,13 +46,12 @@ func Cancel(store calls.Store, o hidden.Owner, name string) error {
 	}
 	c.Lane = hidden.Tasks
 	c.Time = due
-	claim := c.Claim
-	timeout := c.WorkerTimeout
-	if err := store.Put(&c); err != nil || !claim.OnWorker() {
+	before := c
+	if err := store.Put(&c); err != nil || !before.Claim.OnWorker() {
 		return err
 	}
 	// Without the claim, the next leader could not know that the function may still run.
-	_, err = store.ClaimWithin(c.RecordKey(), claim.Token, timeout)
+	_, err = store.ClaimWithin(c.RecordKey(), before.Claim.Token, before.WorkerTimeout, before.Permit)
 	return err
 }
 

@@ -1,4 +1,4 @@
-package permits
+package release9
 
 import (
 	"context"
@@ -65,7 +65,8 @@ func (b *Broker) sayFarewell() {
 	others := slices.DeleteFunc(b.cfg.Others(), func(node ring.NodeID) bool { return !b.cfg.Up(node) })
 	b.each(func(l *limiter) {
 		expired := time.Since(l.updated) > b.cfg.Stretch(leaseTime+leaseMargin)
-		onLoan := l.loans.possible && l.desk.held > 0 || l.forgottenLoans() > 0
+		desk := l.desk.State()
+		onLoan := desk.Declared.Remote && desk.Declared.AtOnce > 0 && desk.Held > 0 || l.forgottenLoans() > 0
 		if expired || onLoan {
 			return
 		}

@@ -1,4 +1,4 @@
-package permits
+package release9
 
 import (
 	"cmp"
