@@ -42,6 +42,7 @@ func TestNotesKeepTheirReleasedBytes(t *testing.T) {
 		goldenClaim + goldenLast:                {Claim: claim, Last: last},
 		goldenTrace + goldenLost + goldenState:  {Trace: &withState, LostTry: 1<<63 | 0xab},
 		goldenClaim + goldenLast + goldenWait:   {Claim: claim, Last: last, WorkerTimeout: 5 * time.Minute},
+		goldenClaim + "\xfe#worker 0 0 1f;":     {Claim: claim, Permit: 31},
 		goldenTrace + goldenState:               {Trace: &withState},
 		goldenTrace + goldenClaim + goldenState: {Trace: &withState, Claim: claim},
 
