@@ -203,13 +203,14 @@ func TestPacedTriesThatArriveLateAreGivenBack(t *testing.T) {
 			}
 			return response, err
 		}
+		notesStart := func(_ context.Context, _ typed.Run, args string) (string, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			starts = append(starts, time.Now())
+			return args, nil
+		}
 		for range 20 {
-			simworker.StartBehind(s.Cluster, holdsReplies, worker.Config{Slots: 1}, s.task.By(func(_ context.Context, _ typed.Run, args string) (string, error) {
-				mu.Lock()
-				defer mu.Unlock()
-				starts = append(starts, time.Now())
-				return args, nil
-			}))
+			simworker.StartBehind(s.Cluster, holdsReplies, worker.Config{Slots: 1}, s.task.By(notesStart))
 		}
 		keys := s.start("k", 30)
 		heldUntil.Store(new(time.Now().Add(8 * time.Second)))

@@ -358,6 +358,7 @@ func TestPauseAndSlowRateOutlastAllProcesses(t *testing.T) {
 	for pause, rule := range map[time.Duration]Rule{2 * time.Minute: testRule, 0: slow} {
 		onEachNode(t, func(_ *testing.T, n *network, node, other ring.NodeID) {
 			n.askUnder(rule, node, 1, 1)[0].Release("task", pause)
+			time.Sleep(time.Second)
 			for _, id := range testNodes {
 				n.restart(id)
 			}
