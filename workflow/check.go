@@ -100,6 +100,9 @@ func (s *service) checkSignals(tx *ringcore.Tx) error {
 		if declared := s.signals[name]; declared != nil {
 			declared.inspect(tx, cmp.Or(run.Workflow, s.name), fmt.Sprintf("the signal %q", name), nil, unread.Value)
 		}
+		if declared := s.requests[name]; declared != nil {
+			declared.inspect(tx, cmp.Or(run.Workflow, s.name), fmt.Sprintf("the request %q", name), nil, unread.Value)
+		}
 	}
 	return tx.Err()
 }

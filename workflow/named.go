@@ -24,6 +24,9 @@ func (s *service) executionMethods(others typed.Methods) typed.Methods {
 	for _, name := range slices.Sorted(maps.Keys(s.signals)) {
 		methods = append(methods, s.signals[name].named)
 	}
+	for _, name := range slices.Sorted(maps.Keys(s.requests)) {
+		methods = append(methods, s.requests[name].named)
+	}
 	taken := make(map[string]bool)
 	for _, e := range others.Endpoints() {
 		taken[fmt.Sprint(e.Kind, " ", e.Name)] = true

@@ -217,6 +217,7 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 		t.Tx.Cancel(event.Timeout(t.service.name).Name)
 	}
 	t.Header.End(t.Tx)
+	t.Store.EndRequests()
 	t.successor = t.findSuccessor()
 	if !t.Header.Exhausted { // else a retry reads them
 		t.warnOfUnreadSignals()

@@ -23,7 +23,7 @@ var costs = map[string]string{
 	"worker-timeout=1":     "a silent worker's try is given up after 30 s despite a WorkerTimeout, and its late success is dropped",
 	"workflow-timeout=1":   "a workflow with a Timeout cannot start runs",
 
-	"workflow-executions=1": "Begin and Only fail, a replaced run leaves nothing, and a cancel interrupts one wait despite StopOnCancel",
+	"workflow-executions=1": "requests, Begin and Only fail, a replaced run leaves nothing, and a cancel interrupts one wait despite StopOnCancel",
 	"workflow-branches=1":   "a run is held when it calls workflow.Go",
 }
 

@@ -92,7 +92,7 @@ var Features = []Feature{
 	{10, "worker-timeout", 1, Stored, "let the tries that have begun with a WorkerTimeout finish"},
 	{10, storedPermits, 2, Stored, "restart a node with --hold task-limits=1, which removes them, and check again"},
 	{10, "leader-calls", 1, Harmless, "expect the calls of Internal commands by WhileLeading to fail"},
-	{10, "workflow-executions", 1, Stored, "let the messages and timers of Begin and Only run, and let the cancelled runs with StopOnCancel " +
-		"end. Expect Begin and Only to fail, and past runs to be unreadable"},
+	{10, "workflow-executions", 1, Stored, "let the messages and timers of Begin and Only run, let the cancelled runs with StopOnCancel " +
+		"end, and let runs answer their requests. Expect Begin, Only and requests to fail, and past runs to be unreadable"},
 	{10, "workflow-branches", 1, Stored, "let the runs with branches finish. Release 9 would hold them until the next upgrade"},
 }

@@ -53,7 +53,7 @@ var runStates = []string{"running", "undoing", "held", "completed", "failed", "c
 
 func (a *app) workflowCommand() *cobra.Command {
 	return base.Group("workflow", "Inspect, retry, cancel or kill the runs of workflows",
-		a.Watchable(a.workflowList()), a.Watchable(forOneRun(a.workflowShow())), forOneRun(a.workflowResult()),
+		a.Watchable(a.workflowList()), a.Watchable(forOneRun(a.workflowShow())), forOneRun(a.workflowResult()), forOneRun(a.workflowRequest()),
 		a.Watchable(a.workflowSchedules()), forOneRun(a.workflowRetry()), forOneRun(a.workflowWake()),
 		a.workflowSteer("cancel", "Cancel a run: interrupt its current wait, so that it can undo its steps"),
 		a.workflowSteer("kill", "End a run at once, even a held (suspended) one, without undoing its steps"),
@@ -64,8 +64,9 @@ func (a *app) workflowCommand() *cobra.Command {
 
 // workflows calls the methods that every service of workflows has.
 type workflows struct {
-	api     *base.APIClient
-	service string
+	api       *base.APIClient
+	service   string
+	described *admin.ServiceAPI
 
 	execution string // of the one run that is meant; empty for the key's present run
 	keepsPast bool   // the node's release knows past runs
@@ -92,7 +93,7 @@ func (a *app) withWorkflows(run func(ctx context.Context, w workflows, key strin
 		if len(args) > 1 {
 			key = args[1]
 		}
-		w := workflows{api: api, service: args[0], keepsPast: described.Find(runcalls.PastQuery) != nil}
+		w := workflows{api: api, service: args[0], described: &described, keepsPast: described.Find(runcalls.PastQuery) != nil}
 		w.execution, err = executionOf(cmd, key, &described)
 		if err != nil {
 			return err

@@ -48,6 +48,9 @@ func (w workflows) body(args []byte) []byte {
 		return args
 	}
 	execution, _ := json.Marshal(w.execution) // a string always encodes
+	if len(args) == 0 {
+		return fmt.Appendf(nil, `{"execution":%s}`, execution)
+	}
 	return fmt.Appendf(nil, `{"execution":%s,"value":%s}`, execution, args)
 }
 

@@ -19,13 +19,8 @@ import (
 func (a *app) workflowResult() *cobra.Command {
 	cmd := base.Command("result SERVICE KEY", "Wait until a run has ended, and print its result", nil)
 	cmd.RunE = a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
-		if cmd.Flags().Changed("timeout") {
-			late := base.Failf(base.ExitTimeout, "raise --timeout, or leave it out to wait without a limit",
-				"the run has not ended within %v", a.Timeout)
-			var stop context.CancelFunc
-			ctx, stop = context.WithTimeoutCause(ctx, a.Timeout, late)
-			defer stop()
-		}
+		ctx, stop := a.limitWait(ctx, cmd, "the run has not ended")
+		defer stop()
 		run, err := a.awaitEnd(ctx, w, key)
 		switch {
 		case err != nil:
@@ -46,27 +41,46 @@ the result of one particular run, pass its --execution.`
 	return cmd
 }
 
+// limitWait ends a wait at --timeout, if that is given. missing says what has then not happened.
+func (a *app) limitWait(ctx context.Context, cmd *cobra.Command, missing string) (context.Context, context.CancelFunc) {
+	if !cmd.Flags().Changed("timeout") {
+		return context.WithCancel(ctx)
+	}
+	late := base.Failf(base.ExitTimeout, "raise --timeout, or leave it out to wait without a limit", "%s within %v", missing, a.Timeout)
+	return context.WithTimeoutCause(ctx, a.Timeout, late)
+}
+
 // awaitEnd follows the run's status, which has the result as it was stored. The workflow's own query leaves out a zero value.
 func (a *app) awaitEnd(ctx context.Context, w workflows, key string) (run runStatus, _ error) {
 	r := w.request(http.MethodGet, "status", key)
 	r.Query = nil
+	err := a.followUntil(ctx, w, r, func(reply []byte) (bool, error) {
+		run = runStatus{}
+		err := json.Unmarshal(reply, &run)
+		return !run.Ended.IsZero(), err
+	})
+	return run, err
+}
+
+// followUntil follows a query until isLast accepts a reply.
+func (a *app) followUntil(ctx context.Context, w workflows, r base.Request, isLast func(reply []byte) (bool, error)) error {
 	r.Header = http.Header{"Accept": {"text/event-stream, " + problem.ContentType}}
 	s := eventStream{app: a, request: func() base.Request { return r }}
-	s.handle = func(e event) (done bool, err error) {
+	done := false
+	s.handle = func(e event) (_ bool, err error) {
 		switch {
 		case e.data == "":
 			return false, nil
 		case e.name == "problem":
 			return false, a.unlessTransient(base.Refusal(new(http.Response), []byte(e.data)))
 		}
-		run = runStatus{}
-		err = json.Unmarshal([]byte(e.data), &run)
-		return !run.Ended.IsZero(), err
+		done, err = isLast([]byte(e.data))
+		return done, err
 	}
-	if err := s.run(ctx, w.api); err != nil || !run.Ended.IsZero() {
-		return run, err
+	if err := s.run(ctx, w.api); err != nil || done {
+		return err
 	}
-	return run, context.Cause(ctx)
+	return context.Cause(ctx)
 }
 
 // unlessTransient returns a refusal that waiting will not mend. It notes any other.

@@ -40,9 +40,10 @@ const (
 const (
 	BeginSuffix = ".begin" // after a workflow's name
 	OnlySuffix  = ".only"  // after the name of any method of a run
+	ReplySuffix = ".reply" // after a request's name
 )
 
-// ExecutionsCapability says that all members take calls that name an execution, keep past runs, and obey StopOnCancel.
+// ExecutionsCapability says that all members take requests and calls that name an execution, keep past runs, and obey StopOnCancel.
 const ExecutionsCapability = "workflow-executions"
 
 // BranchesCapability says that all members replay the branches of workflow.Go.

@@ -147,6 +147,7 @@ func (h *Header) SkipUndo(call UndoCall) {
 // Restart empties the journal at the function's wish. See Course.Carried.
 func (st *Store) Restart(carried []string) {
 	h := &st.header
+	st.forgetReadRequests()
 	st.emptyJournal("restart")
 	h.Course.Carried = carried
 	if h.CanceledAt != nil { // a cancel that no wait has returned yet is for the next call
