@@ -71,6 +71,7 @@ var workloads = []struct {
 	{"workers", newRemoteTasks},
 	{"workflows", newOrders},
 	{"branches", newTrips},
+	{"requests", newCounters},
 	{"memory", newMeter},
 	{"limits", newLimits},
 	{"schedules", newSchedule}, // the last, since its judge waits for the next minute

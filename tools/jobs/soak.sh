@@ -24,6 +24,10 @@ job-branches() { ## random programs whose branches share variables are never hel
 	seeds "${ROUNDS:-300}" ./workflow TestRandomBranchesAreNeverHeld
 }
 
+job-requests() { ## random functions serve requests while runs restart and end, through faults: each caller gets its answer; ROUNDS=300 seeds
+	seeds "${ROUNDS:-300}" ./workflow TestRandomRequestsAreAllAnswered
+}
+
 job-limits() { ## tenants that hang, fail and pause, through random faults: limits hold at the provider, and healthy tenants go on; ROUNDS=300 seeds
 	seeds "${ROUNDS:-300}" ./tests/applications TestRandomFaultsKeepLimitsAndHealthyGroupsGoing
 }
