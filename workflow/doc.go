@@ -23,6 +23,7 @@
 //   - [Child] runs another workflow, and [Go] a branch of this one.
 //   - [Local] and [Update] call a quick function, and record its result.
 //   - [Run.After] starts a timer, and [Signal.Next] receives a signal. [Signal.Poll] takes one only if it has arrived.
+//   - [Request.Next] receives a call that waits for the function's reply.
 //
 // A step that takes time begins at once, and returns a [Future] on which the function can wait. [Run.First] and [Finished]
 // wait for several.
