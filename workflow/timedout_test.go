@@ -107,6 +107,34 @@ func TestRunThatOutlastsItsTimeoutStaysOverdue(t *testing.T) {
 	}
 }
 
+func TestMemberWithoutWorkflowsChangesNoRuleOfOpenRuns(t *testing.T) {
+	// The first run ignores its cancel, and leaves a signal. Its successor reads that, and then waits for its timeout.
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if n == 0 {
+			_ = never.Next(w).Err()
+		}
+		read, _ := readsOne(w, 0)
+		_ = book(w, "job", n+read)
+		return never.Next(w).Wait()
+	}
+	brief := stopping(timed)
+	brief.Timeout = 2 * time.Minute
+	tell(t, 3, readsOne, func(_ *testing.T, s story) {
+		s.startJob(0, nil)
+		s.sendOrStart(7, 10, nil)
+		without := config()
+		without.Services = without.Services[:1]
+		last := s.Node(2)
+		s.Stop(last)
+		s.RestartWith(last, without)
+		time.Sleep(20 * time.Second)
+		s.do(job.Cancel, "job")
+		time.Sleep(brief.Timeout + time.Minute)
+		s.wantNotes("job", 17)
+		s.wantJobIs(workflow.Canceled)
+	}, brief.By(fn))
+}
+
 func TestFullDiskDropsNoSignalOfSendOrStart(t *testing.T) {
 	brief := timed
 	brief.Timeout = 10 * time.Second

@@ -106,7 +106,10 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: permits.Capability, Newest: permits.RecordsVersion},
 		{Name: work.Capability, Newest: 1},
 		{Name: work.TimeoutCapability, Newest: 1},
-		{Name: runcalls.ExecutionsCapability, Newest: 1}, // also without workflows: else cancels would not last beside such a member
+		{Name: runcalls.RerunCapability, Newest: 1},
+		{Name: runcalls.EventsCapability, Newest: 1},
+		{Name: runcalls.TimeoutCapability, Newest: 1},
+		{Name: runcalls.ExecutionsCapability, Newest: 1},
 		{Name: runcalls.BranchesCapability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},

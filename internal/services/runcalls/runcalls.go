@@ -43,6 +43,15 @@ const (
 	ReplySuffix = ".reply" // after a request's name
 )
 
+// Every node offers these capabilities and the next, also if it has no workflows. If only services of workflows did, then
+// beside a member without one, as in the rollout that adds or removes it, open runs would get no successors and no
+// deadlines, and their cancels would not last. Package record says what each stands for.
+const (
+	RerunCapability   = "workflow-rerun"
+	EventsCapability  = "workflow-events"
+	TimeoutCapability = "workflow-timeout"
+)
+
 // ExecutionsCapability says that all members take requests and calls that name an execution, keep past runs, and obey StopOnCancel.
 const ExecutionsCapability = "workflow-executions"
 

@@ -16,11 +16,11 @@ import (
 // and a cancel that one handler sends are both sent before the run exists.
 
 // RerunCapability says that all members replace an ended run if its workflow has Rerun.
-const RerunCapability = "workflow-rerun"
+const RerunCapability = runcalls.RerunCapability
 
 // EventsCapability says that all members have the command of SendOrStart, start successors, and can cancel the steps
 // that a killed run has left behind.
-const EventsCapability = "workflow-events"
+const EventsCapability = runcalls.EventsCapability
 
 // NoteRequest records when the start of a new run was requested, if that was before the command of tx.
 func (h *Header) NoteRequest(tx *ringcore.Tx) {

@@ -4,10 +4,11 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 )
 
 // TimeoutCapability says that all members cancel a run at its deadline, and replay that cancel as a timeout.
-const TimeoutCapability = "workflow-timeout"
+const TimeoutCapability = runcalls.TimeoutCapability
 
 // SetDeadline notes when the run times out. It is called when a run begins, or goes on after its end.
 func (h *Header) SetDeadline(at time.Time) { h.Deadline = at.UnixMicro() }
