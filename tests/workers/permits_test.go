@@ -50,9 +50,12 @@ func (s *shop) wantHealthy() {
 	s.t.Helper()
 	s.AwaitHealthy()
 	for _, route := range []string{"/v1/cluster/status", "/v1/services", "/v1/backup"} {
-		if _, text := s.Request(s.Node(0), "GET", route, ""); strings.Contains(text, builtin.Permits) {
-			s.t.Errorf("%s has %s", route, text)
-		}
+		testcluster.Within(s.t, 2*time.Second, route, func() error { // the status warns for a moment after the first Limit
+			if _, text := s.Request(s.Node(0), "GET", route, ""); strings.Contains(text, builtin.Permits) {
+				return fmt.Errorf("it has %s", text)
+			}
+			return nil
+		})
 	}
 }
 
