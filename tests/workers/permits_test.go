@@ -139,6 +139,7 @@ func TestNoPermitIsGrantedForTheLongestLeaseAfterALoss(t *testing.T) {
 				time.Sleep(time.Minute)
 				s.wantCalls(3)
 				time.Sleep(65 * time.Second)
+				s.awaitRunning(3) // a new leader of a task's partition waits for the whole WorkerTimeout again
 				s.wantCalls(6)
 				s.wantPeak(3)
 				if status := s.status(); strings.Contains(status, "permits_wait") {
