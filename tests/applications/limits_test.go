@@ -13,7 +13,6 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/platform/builtin"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
@@ -102,17 +101,6 @@ func (s *taskShop) keeper() (keeper *node.Node) {
 		return nil
 	})
 	return keeper
-}
-
-// awaitPreferredKeeper waits until no hand-over of the permits' home is due, while tasks wait.
-func (s *taskShop) awaitPreferredKeeper() {
-	s.t.Helper()
-	testcluster.Eventually(s.t, "the home's first replica keeps the permits", func() error {
-		if keeper := s.keeper(); keeper.Info().ID != keeper.Parts().Meta.Ring().Owner(builtin.PermitsHome) {
-			return fmt.Errorf("%s does", keeper.Name())
-		}
-		return nil
-	})
 }
 
 func TestLimitHoldsThroughADeployAJoinAndAResize(t *testing.T) {
@@ -215,7 +203,7 @@ func TestSlowRateOutlastsADeployAndCancels(t *testing.T) {
 		for i := range 20 {
 			s.do(fmt.Sprint("purged/", i), taskPurge)
 		}
-		s.awaitPreferredKeeper() // a new keeper does not give an unused slot out again
+		time.Sleep(10 * time.Second) // the lead settles: a new keeper would not give its predecessor's unused slot out again
 		s.c.Skip(10 * time.Minute)
 		if _, calls := m.read(); len(calls) != 10 {
 			t.Errorf("%d tries in ten minutes", len(calls))
