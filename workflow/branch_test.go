@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -412,6 +413,12 @@ func TestMistakesInBranchesHoldTheRun(t *testing.T) {
 				}()
 			}
 		},
+		"has called runtime.Goexit": func(w *workflow.Run) error {
+			branch(w, "parked", func() error { return sleep(w, 60) })
+			_ = sleep(w, 1)
+			runtime.Goexit()
+			return nil
+		},
 		"its 2 open branches all wait for each other": func(w *workflow.Run) error { return w.Until(func() bool { return false }) },
 		"the condition of an Until uses its Run": func(w *workflow.Run) error {
 			return w.Until(func() bool { return w.Now().IsZero() })
@@ -518,5 +525,28 @@ func TestKillEndsTheStepsOfAllBranches(t *testing.T) {
 			}
 		}
 		s.wantNotes("a", 1)
+	})
+}
+
+func TestDeferredFunctionOfACancelledBranchTakesNoStep(t *testing.T) {
+	fn := func(w *workflow.Run, _ int) (reached int, _ error) {
+		b := branch(w, "waits", func() error {
+			defer func() { reached += 10 }()
+			defer func() {
+				reached++
+				_ = book(w, "a", 1)
+				reached += 100
+			}()
+			return sleep(w, 60)
+		})
+		_ = sleep(w, 1)
+		b.Cancel()
+		_ = b.Err() // it is ErrCanceled
+		return reached, book(w, "a", 2)
+	}
+	eachWay(t, flow, fn, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.wantResult("a", 11, nil)
+		s.wantNotes("a", 2)
 	})
 }

@@ -105,6 +105,7 @@ func (t *turn) keepLonger() {
 }
 
 func (t *turn) forget() {
+	t.Store.EndRequests()
 	if t.Header.Exhausted {
 		t.warnOfUnreadSignals()
 	}

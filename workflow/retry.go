@@ -208,6 +208,7 @@ func (rt retrier) keepError(plan recovery.Plan) {
 
 // revive takes back the end of a run.
 func (rt retrier) revive() {
+	rt.Store.EndRequests()
 	rt.Store.SetEnding(record.Ending{})
 	rt.Tx.UnmarkRun()
 	rt.Tx.Cancel(event.Forget(rt.turn.service.name).Name)

@@ -113,6 +113,7 @@ func (t *turn) repeatChild(o record.Origin, waiter *record.Parent) error {
 		recovery.Of(replaced).WarnOfUnusedUndos()
 	}
 	t.keepAsPast()
+	t.Store.EndRequests()
 	for _, name := range record.DropNamedSignals(t.Tx) {
 		t.Store.Notice(record.StraySignal, name+" named",
 			"has started afresh as another execution, and a signal %q that named the former one was dropped", name)

@@ -83,7 +83,8 @@ func (st *Store) storeReply(ticket string, r request, e Ending, unanswered bool)
 	st.BytesWritten += len(b) - len(e.Value) // its step has counted the value
 }
 
-// EndRequests is called when the run ends.
+// EndRequests is called when the run ends. Release 9 ends a run without that, so it is called again before an ended run is
+// retried or removed.
 func (st *Store) EndRequests() {
 	for ticket, r := range st.loadOpenRequests() {
 		st.tx.Map(SignalsMap).DeleteRange([]byte(r.Name+"\x00"), []byte(r.Name+"\x01"))
