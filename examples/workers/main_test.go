@@ -110,6 +110,9 @@ func TestRealWorkersInGoAndPython(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = node.Close() })
+	if err := node.Ready(t.Context()); err != nil { // until then a command can set no timer
+		t.Fatal(err)
+	}
 	start := func(program string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), program, args...)
 		cmd.Env = append(os.Environ(), "TMPDIR="+dir, "no_proxy=*")
