@@ -175,8 +175,9 @@ func (sc scope) onCancel(tx *ringcore.Tx, execution string, _ none) (none, error
 	return none{}, t.cancel()
 }
 
-func (sc scope) onKill(tx *ringcore.Tx, execution string, _ none) (none, error) {
+func (sc scope) onKill(tx *ringcore.Tx, execution string, of runFilter) (none, error) {
 	tx.UseReserve()
+	sc.workflow = of.Workflow
 	t := sc.service.open(tx)
 	if !sc.isPresent(tx, t, execution) {
 		return none{}, sc.errGone(tx, execution)

@@ -411,3 +411,23 @@ func TestNamedRunsSurviveACrashAtEachStep(t *testing.T) {
 		})
 	}
 }
+
+func TestNamedCallOfAnotherWorkflowFindsNoRun(t *testing.T) {
+	tellOfJobs(t, readsOne, func(t *testing.T, s story, _ *provider) {
+		begun, err := job.Begin(t.Context(), s.Node(0), "job", jobWaits)
+		must(t, err)
+		other := flow.Only(begun.Execution)
+		for name, err := range map[string]error{
+			"Cancel":   other.Cancel(t.Context(), s.Node(0), "job"),
+			"Retry":    other.Retry(t.Context(), s.Node(0), "job"),
+			"SkipUndo": other.SkipUndo(t.Context(), s.Node(0), "job"),
+			"Free":     other.Free(t.Context(), s.Node(0), "job"),
+			"Kill":     other.Kill(t.Context(), s.Node(0), "job"),
+		} {
+			if !errors.Is(err, ringcore.ErrNotFound) {
+				t.Errorf("%s gives %v", name, err)
+			}
+		}
+		s.wantJobIs(workflow.Running)
+	})
+}

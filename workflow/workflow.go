@@ -217,7 +217,13 @@ func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string)
 // advance. If the run has already failed, Kill makes [Workflow.Retry] refuse it, as Cancel does. Unlike Cancel, it also
 // lets a start replace a run that is out of tries (see Rerun), unless that is a child which its parent may need.
 func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) error {
-	_, err := onlyCommand(f.only, killCommand(f.Service)).Do(ctx, on, key, none{})
+	kill := killCommand(f.Service)
+	if f.only == "" {
+		_, err := kill.Do(ctx, on, key, none{})
+		return err
+	}
+	ofWorkflow := typed.Command[runFilter, none]{Service: kill.Service, Name: kill.Name}
+	_, err := onlyCommand(f.only, ofWorkflow).Do(ctx, on, key, runFilter{Workflow: f.Name})
 	return err
 }
 
