@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"encoding/json"
 	"strings"
 
 	"github.com/ringcore/ringcore"
@@ -18,7 +19,8 @@ import (
 // ordinary ended run.
 //
 // The parent's last turn may have written much, and its journal may be gone after that turn. So it leaves a list to a
-// timer, which sends the messages.
+// timer, which sends the messages. A child that is still open then is disowned when its failure arrives. That names the
+// child's key, since the journal may no longer tell it.
 
 // childList is the children that a run has yet to disown.
 type childList struct {
@@ -80,15 +82,45 @@ func (t *turn) disownLateChild(s *record.Step) {
 	}
 }
 
+// failureAnswer is the value beside the problem in a child's answer.
+type failureAnswer struct {
+	record.ChildFailure
+	Child *listedChild `json:"child,omitempty"` // set if it stays for a retry of the parent
+}
+
+// keptFor returns failureAnswer.Child for the answer to p.
+func (t *turn) keptFor(p *record.Parent) *listedChild {
+	staysForRetry := t.Header.Exhausted || t.neededByParent()
+	if !staysForRetry || t.Header.Disowned || t.Tx.Capability(record.ExecutionsCapability) == 0 {
+		return nil
+	}
+	return &listedChild{Service: t.service.name, Key: string(t.Tx.Key()), Tag: p.Tag}
+}
+
+// disownOrphan takes the answer to a step whose journal is gone.
+func (s *service) disownOrphan(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) {
+	var failed failureAnswer
+	if a.Problem == nil || json.Unmarshal(a.Value, &failed) != nil || failed.Child == nil {
+		return
+	}
+	if tx.Capability(record.ExecutionsCapability) > 0 {
+		s.disown(tx, *failed.Child)
+	}
+}
+
+func (s *service) disown(tx *ringcore.Tx, child listedChild) {
+	if tx.CheckSend(child.Service) == nil {
+		tx.Fail(disownCommand(child.Service).Send(tx, child.Key, record.Parent{Service: s.name, Key: string(tx.Key()), Tag: child.Tag}))
+	}
+}
+
 func (s *service) onDisownAll(tx *ringcore.Tx, left childList) (none, error) {
 	const messageBytes = 256
 	tx.UseReserve()
 	for written := 0; len(left.Children) > 0 && written <= record.BytesPerTurn; left.Children = left.Children[1:] {
 		child := left.Children[0]
 		written += messageBytes + 2*child.size() + 4*len(tx.Key())
-		if tx.CheckSend(child.Service) == nil {
-			tx.Fail(disownCommand(child.Service).Send(tx, child.Key, record.Parent{Service: s.name, Key: string(tx.Key()), Tag: child.Tag}))
-		}
+		s.disown(tx, child)
 	}
 	if len(left.Children) == 0 {
 		return none{}, tx.Err()

@@ -1,6 +1,7 @@
 package workflow_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -36,6 +37,14 @@ func TestChildsKeyIsFreeOnceItsParentCannotResume(t *testing.T) {
 			return then(w, n)
 		}
 	}
+	waitsLong := func(w *workflow.Run, _ int) (int, error) {
+		for range 100 {
+			w.Now()
+		}
+		return never.Next(w).Wait()
+	}
+	completes := func(*workflow.Run, int) (int, error) { return 0, nil }
+	restarts := func(*workflow.Run, int) (int, error) { return boss.Restart(1) }
 	// failed is a story in which the parent fails, so that the key is blocked at first.
 	failed := func(then func(story)) func(story) {
 		return func(s story) {
@@ -60,11 +69,13 @@ func TestChildsKeyIsFreeOnceItsParentCannotResume(t *testing.T) {
 			func(w *workflow.Run, _ int) (int, error) { return workflow.Child(w, flow, "between", jobWaits).Wait() },
 			func(s story) { s.Skip(time.Hour) },
 		},
-		"fails and is freed":     {refuses, failed(func(s story) { s.do(boss.Free, "boss") })},
-		"fails and is cancelled": {refuses, failed(func(s story) { s.do(boss.Cancel, "boss") })},
-		"fails and is deleted":   {refuses, failed(func(s story) { s.Skip(boss.Keep) })},
-		"completes":              {givesUp(func(*workflow.Run, int) (int, error) { return 0, nil }), func(story) {}},
-		"restarts":               {givesUp(func(*workflow.Run, int) (int, error) { return boss.Restart(1) }), func(story) {}},
+		"fails and is freed":            {refuses, failed(func(s story) { s.do(boss.Free, "boss") })},
+		"fails and is cancelled":        {refuses, failed(func(s story) { s.do(boss.Cancel, "boss") })},
+		"fails and is deleted":          {refuses, failed(func(s story) { s.Skip(boss.Keep) })},
+		"fails and is purged":           {refuses, failed(func(s story) { s.purge("boss") })},
+		"is purged with a long journal": {givesUp(waitsLong), func(s story) { s.purge("boss") }},
+		"completes":                     {givesUp(completes), func(story) {}},
+		"restarts":                      {givesUp(restarts), func(story) {}},
 		"ignores its failure": {func(w *workflow.Run, _ int) (int, error) {
 			_ = workflow.Child(w, job, "job", jobBreaks).Err()
 			return 0, nil
@@ -83,6 +94,50 @@ func TestChildsKeyIsFreeOnceItsParentCannotResume(t *testing.T) {
 				s.startJob(1, nil)
 				s.wantJob(1, nil)
 			}, boss.By(c.parent))
+		})
+	}
+}
+
+func TestChildThatFailsAfterItsParentIsGoneKeepsNoKey(t *testing.T) {
+	late := workflow.Workflow[int, int]{Service: "flows", Name: "late", Rerun: true}
+	breaksLate := func(w *workflow.Run, _ int) (int, error) {
+		return 0, errors.Join(w.After(50*time.Minute).Err(), errors.New("broken"))
+	}
+	const completes, restarts, waits, idles = 0, 1, 2, 3
+	parent := func(w *workflow.Run, how int) (int, error) {
+		if how != idles {
+			workflow.Child(w, late, "late", 0)
+		}
+		switch how {
+		case completes:
+			return 0, nil
+		case restarts:
+			return boss.Restart(idles)
+		}
+		return never.Next(w).Wait()
+	}
+	for name, c := range map[string]struct {
+		how   int
+		event func(story)
+		want  error
+	}{
+		"is deleted":    {completes, func(story) {}, nil},
+		"has restarted": {restarts, func(story) {}, nil},
+		"is purged":     {waits, func(s story) { s.purge("boss") }, nil},
+		"is replaced": {completes, func(s story) {
+			s.do(boss.Free, "boss")
+			must(s.t, boss.Start(s.t.Context(), s.Node(0), "boss", idles))
+		}, nil},
+		"is still there": {waits, func(story) {}, ringcore.ErrConflict},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 1, readsOne, func(t *testing.T, s story) {
+				must(t, boss.Start(t.Context(), s.Node(0), "boss", c.how))
+				time.Sleep(time.Second)
+				c.event(s)
+				s.Skip(51 * time.Minute)
+				must(t, matches(late.Start(t.Context(), s.Node(0), "late", 1), c.want))
+			}, boss.By(parent), late.By(breaksLate))
 		})
 	}
 }

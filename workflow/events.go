@@ -36,6 +36,7 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	if t == nil {
 		gone := s.newTurn(record.NewStore(tx, record.Header{Workflow: s.name}))
 		gone.warnOfDropped(a.Problem)
+		s.disownOrphan(tx, a)
 		return none{}, tx.Err()
 	}
 	if risky {
@@ -48,7 +49,10 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 		t.warnOfDropped(a.Problem)
 	}
 	if to == earlierRun {
-		return none{}, nil
+		if t.Store.LoadOrigin().Afresh == 0 { // else it may come back to the children of its earlier journal
+			s.disownOrphan(tx, a)
+		}
+		return none{}, tx.Err()
 	}
 	answered := t.Store.LoadStep(at.Index)
 	if answered == nil || t.Header.Tag(answered) != a.Tag { // a restore has set the run back, or the other key

@@ -16,7 +16,8 @@ func (rt retrier) answerParent(p *record.Parent, ended record.Ending) {
 	switch {
 	case ended.Problem != nil:
 		failedByCancel := rt.Header.State == record.Failed && rt.Header.CanceledByParent
-		value = record.MustEncode(record.ChildFailure{Undecided: rt.Header.Exhausted || failedByCancel, Repeatable: repeatable, Stopped: rt.Header.StoppedByUser()})
+		failure := record.ChildFailure{Undecided: rt.Header.Exhausted || failedByCancel, Repeatable: repeatable, Stopped: rt.Header.StoppedByUser()}
+		value = record.MustEncode(failureAnswer{ChildFailure: failure, Child: rt.turn.keptFor(p)})
 	case !repeatable, !rt.isOwnChildOf(p), recovery.Of(rt.turn.load()).HasIgnoredFailure():
 		rt.tellOfRisk(*p)
 	}

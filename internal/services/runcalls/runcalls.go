@@ -67,12 +67,16 @@ func NeedsExecutions(method string) bool {
 // that run may still be under way.
 const EndsMap = "workflow.ends"
 
+// StepsMap has the journal of a run, unless that is packed into its header.
+const StepsMap = "workflow.steps"
+
 // EndsRun reports whether the call of that method stops or removes a run, or what is left of one.
 func EndsRun(method string) bool { return method == Timeout || method == Close || method == Forget }
 
 // Erased is what a purge has erased that other runs may wait for.
 type Erased struct {
 	Header  []byte            `json:"header,omitempty"`  // of the key's run, as it was stored
+	Steps   [][]byte          `json:"steps,omitempty"`   // the values of its StepsMap
 	Parents []json.RawMessage `json:"parents,omitempty"` // the field parent of each waiting or parked Child
 }
 

@@ -33,3 +33,17 @@ func (h *Header) MayKeepChild(s *Step) bool {
 	}
 	return true
 }
+
+// ErasedSteps returns the readable steps of a run that a purge has erased, from its header's entry and those of stepsMap.
+func ErasedSteps(header []byte, apart [][]byte) (steps []*Step) {
+	var packed stored
+	if isPacked(header) && unpackRun(header, new(Header), &packed) != nil {
+		return nil
+	}
+	for i, b := range slices.Concat(packed.journal, apart) { // one of them is empty
+		if s := parseStep(i, b); s != nil {
+			steps = append(steps, s)
+		}
+	}
+	return steps
+}

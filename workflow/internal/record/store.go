@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/roster"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -25,7 +26,7 @@ import (
 const (
 	runMap     = "workflow"
 	headerMap  = roster.HeaderMap   // apart, since a write wakes all who follow a query of its map
-	stepsMap   = "workflow.steps"   // by stepKey
+	stepsMap   = runcalls.StepsMap  // by stepKey
 	ValuesMap  = "workflow.values"  // the journal's long values, and its batches
 	SignalsMap = "workflow.signals" // those that are unread; see signal.go
 

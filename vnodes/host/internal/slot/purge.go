@@ -28,8 +28,7 @@ func (t *commandTx) Purge() error {
 	hasRuns := o.Bucket == "" && t.v.Service.RunParser() != nil
 	var erased runcalls.Erased
 	if hasRuns {
-		stored, _, _ := t.newMap(o, roster.HeaderMap).Get([]byte(roster.HeaderKey)) // an unreadable key must be purged too
-		erased.Header = bytes.Clone(stored)
+		erased = t.readRun(o)
 	}
 	if err := (visibleWriter{t}).Write(bytes.Clone(o.Key), vnodes.Record{Flags: vnodes.FlagTombstone}); err != nil {
 		return err
@@ -61,6 +60,20 @@ func (t *commandTx) Purge() error {
 		return err
 	}
 	return t.withReserve(func() error { return t.v.Service.TellOfPurge((*vnodes.Tx)(&t.handle), erased) })
+}
+
+// readRun returns what can be read of the run of o. It ignores errors, since an unreadable key must be purged too.
+func (t *commandTx) readRun(o hidden.Owner) runcalls.Erased {
+	stored, _, _ := t.newMap(o, roster.HeaderMap).Get([]byte(roster.HeaderKey))
+	run := runcalls.Erased{Header: bytes.Clone(stored)}
+	if stored == nil {
+		return run
+	}
+	_ = t.newMap(o, runcalls.StepsMap).Scan(nil, nil, false, func(_, step []byte) bool {
+		run.Steps = append(run.Steps, bytes.Clone(step))
+		return true
+	})
+	return run
 }
 
 // purge runs an operator's purge of a key, in a typed service.
