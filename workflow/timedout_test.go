@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -109,17 +110,18 @@ func TestRunThatOutlastsItsTimeoutStaysOverdue(t *testing.T) {
 
 func TestMemberWithoutWorkflowsChangesNoRuleOfOpenRuns(t *testing.T) {
 	// The first run ignores its cancel, and leaves a signal. Its successor reads that, and then waits for its timeout.
+	var sum atomic.Int64 // no Call, whose answer would wait if the member without workflows had to send it
 	fn := func(w *workflow.Run, n int) (int, error) {
 		if n == 0 {
 			_ = never.Next(w).Err()
 		}
 		read, _ := readsOne(w, 0)
-		_ = book(w, "job", n+read)
+		sum.Store(int64(n + read))
 		return never.Next(w).Wait()
 	}
 	brief := stopping(timed)
 	brief.Timeout = 2 * time.Minute
-	tell(t, 3, readsOne, func(_ *testing.T, s story) {
+	tell(t, 3, readsOne, func(t *testing.T, s story) {
 		s.startJob(0, nil)
 		s.sendOrStart(7, 10, nil)
 		without := config()
@@ -130,7 +132,9 @@ func TestMemberWithoutWorkflowsChangesNoRuleOfOpenRuns(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		s.do(job.Cancel, "job")
 		time.Sleep(brief.Timeout + time.Minute)
-		s.wantNotes("job", 17)
+		if sum.Load() != 17 {
+			t.Errorf("the arguments and the signal add up to %d, so no successor has read it", sum.Load())
+		}
 		s.wantJobIs(workflow.Canceled)
 	}, brief.By(fn))
 }
