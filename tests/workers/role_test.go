@@ -63,8 +63,10 @@ const (
 func TestWorkerCannotCallRingcoresOwnCommands(t *testing.T) {
 	reviews(t, draft.Remote(), func(s *shop) {
 		call := s.tryOf(draft)
-		for _, name := range []string{"workflow.kill", "workflow.answer", "workflow.cancel", "workflow.free", "workflow.trigger", "workflow.timeout", "ringcore.index",
-			"workflow.kill.only", "workflow.free.only"} {
+		for _, name := range []string{
+			"workflow.kill", "workflow.answer", "workflow.cancel", "workflow.free", "workflow.trigger", "workflow.timeout", "ringcore.index",
+			"workflow.kill.only", "workflow.free.only",
+		} {
 			call(name, "{}", forbidden, "Ringcore's own")
 		}
 		for _, name := range []string{"workflow.progress", "advance", "refund", "approve"} {

@@ -93,8 +93,10 @@ func TestRollbackCheckFollowsTheStoredRuns(t *testing.T) {
 
 		s.restartWithHolds(map[string]int{"workflow-packed": 0})
 		s.ok("call naps nap journaled")
-		s.restartWithHolds(map[string]int{"workflow-journal": 0, "workflow-packed": 0, "metadata": 7, "service-watermarks": 0, "task-workers": 0, "worker-timeout": 0, "workflow-timeout": 0,
-			"task-limits": 1, "workflow-executions": 0, "workflow-branches": 0})
+		s.restartWithHolds(map[string]int{
+			"workflow-journal": 0, "workflow-packed": 0, "metadata": 7, "service-watermarks": 0, "task-workers": 0, "worker-timeout": 0, "workflow-timeout": 0,
+			"task-limits": 1, "workflow-executions": 0, "workflow-branches": 0,
+		})
 		s.ok("call naps nap held")
 		s.exits(base.ExitRefused, check, "workflow-packed: release 4 cannot handle 1 of", "workflow-journal: release 4 cannot handle 1 of")
 		for _, key := range []string{"packed", "journaled"} {
