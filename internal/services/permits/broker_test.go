@@ -452,3 +452,40 @@ func TestHomeExtendsNoLeaseWhileAKeeperOfRelease9MayWork(t *testing.T) {
 		})
 	}
 }
+
+// idleOlder stands for the protocol of release 9, whose updates a story delivers itself.
+type idleOlder struct{}
+
+func (idleOlder) Wake(Name)                 {}
+func (idleOlder) Backlogs(string) []Backlog { return nil }
+func (idleOlder) Due(func(Name, time.Time)) {}
+
+// Long round trips stretch a lease of release 9, and not that of a record.
+func TestLeaseOfRelease9DoesNotOutlastARecord(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
+		clear(n.records)
+		b := n.broker(node)
+		b.UseOlder(idleOlder{})
+		w := b.NewWaiter(testName, testRule, nil)
+		w.Want("", 3)
+		b.Desk(testName, nil).Answer(&Update{Grants: []grant{{Permits: 3}}}, time.Now().Add(14*time.Second))
+		running := w.Take(3)[0]
+		b.NoteBirth(time.Now())
+		for _, id := range testNodes {
+			n.broker(id).UseRecords(true)
+		}
+		time.Sleep(time.Second / 2)
+		n.isolated.Store(node)
+		next := n.broker(other).NewWaiter(testName, testRule, nil)
+		next.Want("", 1)
+		<-running.Lease().Done()
+		time.Sleep(time.Second)
+		if next.Ready() {
+			t.Fatal("the permit is reused within a second of its lapse")
+		}
+		time.Sleep(2 * time.Second)
+		if !next.Ready() {
+			t.Fatal("the wait of the upgrade has not ended early")
+		}
+	})
+}

@@ -69,9 +69,10 @@ type olderLease struct {
 	heard   uint64 // the lease covers so many of them
 }
 
-// covers returns until when the lease covers a permit.
+// covers returns until when the lease covers a permit. It covers none that has a record: the home may stop waiting for this
+// lease as soon as all have one, and long round trips stretch it beyond a record's.
 func (o *olderLease) covers(h *holding) time.Time {
-	if h.adopted > o.heard {
+	if h.adopted > o.heard || h.lease > 0 {
 		return time.Time{}
 	}
 	return o.ends
