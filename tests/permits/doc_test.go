@@ -6,5 +6,6 @@
 // number. The home's log counts as linearizable, since package consensus has a model of its own.
 //
 // It leaves out rates, the margins that cover clocks and slow functions, and the faults of the old protocol, which it takes for
-// a sound keeper.
+// a sound keeper that never forgets its wait. It also leaves out claims that change a lease, the numbers of lost replies, and a
+// second upgrade. A loss begins the home's wait in the same step, while the code has to notice it first.
 package permits

@@ -29,6 +29,8 @@ const (
 	grantsUnconfirmed    flaw = "the home grants while the old keeper has a majority"
 	renewsUnconfirmed    flaw = "the home renews while the old keeper has a majority"
 	upgradeDoesNotWait   flaw = "the home does not wait for the old keeper's leases"
+	oneEndsTheWait       flaw = "that wait ends when one member is settled"
+	settledWithoutRecord flaw = "a member is settled before its try has a record"
 	homeStaysOpen        flaw = "the home goes on after a rollback, on one side of a split"
 	rollbackWaitsBriefly flaw = "the old keeper waits only for its own lease after a rollback"
 )
@@ -66,7 +68,10 @@ func TestModelFindsPlantedFaults(t *testing.T) {
 			releaseNamesNoPermit, standInReleases, adoptionRenews, lapsedTryResumes,
 			lossDoesNotWait, lossWaitsBriefly, waitIsOnlyInMemory, numbersAreReused, childLacksRecords, parentRenews,
 		},
-		oldOnly: {grantsUnconfirmed, renewsUnconfirmed, upgradeDoesNotWait, homeStaysOpen, rollbackWaitsBriefly},
+		oldOnly: {
+			grantsUnconfirmed, renewsUnconfirmed, upgradeDoesNotWait, oneEndsTheWait, settledWithoutRecord,
+			homeStaysOpen, rollbackWaitsBriefly,
+		},
 	} {
 		for _, f := range flaws {
 			t.Run(string(f), func(t *testing.T) {

@@ -85,12 +85,19 @@ type entry struct {
 	permit       int8
 }
 
+// upgrade is the zero value unless the home waits for the old keeper's leases, and has lost nothing.
+type upgrade struct {
+	waits   bool
+	settled [2]bool // the holder's node has said that all its tries have records
+}
+
 type state struct {
 	stage     stage
 	holders   [2]holder
 	home, old ledger
 	entry     entry
 	released  [permitCount]bool // its release is on the way, and may arrive any number of times
+	upgrade   upgrade
 
 	// Only some flaws use these.
 	outdated [permitCount]bool // the records of a deposed leader, or of a parent after a resize

@@ -25,6 +25,7 @@ func (w world) steps(s state, emit func(state, move)) {
 	st.disturbances()
 	if w.first == oldOnly {
 		st.nextStage()
+		st.settle()
 	}
 	st.tick()
 }
@@ -225,6 +226,7 @@ func (st stepper) losses() {
 			s.entry = entry{}
 			s.home.set(permit, false)
 			s.home.wait = max(s.home.wait, st.flaw.waitAfterLoss())
+			s.upgrade = upgrade{}
 			s.lost = st.flaw == numbersAreReused
 		})
 	}
@@ -239,6 +241,7 @@ func (st stepper) nextStage() {
 	}
 	st.step("the cluster", "enters the next stage", func(s *state) {
 		s.stage++
+		s.upgrade = upgrade{waits: s.stage == confirmed}
 		switch {
 		case s.stage == confirmed:
 			s.old = ledger{}
@@ -255,10 +258,34 @@ func (st stepper) nextStage() {
 	})
 }
 
+// settle ends the wait of the upgrade early. The code does that in fewer cases, since it leaves out workers.
+func (st stepper) settle() {
+	if !st.s.upgrade.waits {
+		return
+	}
+	for n, h := range st.s.holders {
+		hasLeftOld := h.sees.usesRecords() && (h.message == idle || h.toHome)
+		isRecorded := !h.runs() || st.s.home.has[st.s.permitOf(n)] || st.flaw == settledWithoutRecord
+		if !hasLeftOld || !isRecorded {
+			continue
+		}
+		st.holderStep(n, "is settled", func(s *state, _ *holder) {
+			s.upgrade.settled[n] = true
+			if s.upgrade.settled == [2]bool{true, true} || st.flaw == oneEndsTheWait {
+				s.upgrade = upgrade{}
+				s.home.wait = 0
+			}
+		})
+	}
+}
+
 func (st stepper) tick() {
 	st.step("time", "passes", func(s *state) {
 		s.home.tick()
 		s.old.tick()
+		if s.home.wait == 0 {
+			s.upgrade = upgrade{}
+		}
 		for n := range s.holders {
 			h := &s.holders[n]
 			lapses := h.lease == 1
