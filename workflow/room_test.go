@@ -18,6 +18,17 @@ import (
 
 func TestFanOutWaitsForRoom(t *testing.T) {
 	testenv.Slow(t)
+	fanOutWaitsForRoom(t, workflow.Do[[]byte, none])
+}
+
+func TestBranchesWaitForRoom(t *testing.T) {
+	testenv.Slow(t)
+	fanOutWaitsForRoom(t, func(w *workflow.Run, upload typed.Task[[]byte, none], payload []byte) *workflow.Future[none] {
+		return workflow.Go(w, "upload", func() (none, error) { return workflow.Do(w, upload, payload).Wait() })
+	})
+}
+
+func fanOutWaitsForRoom(t *testing.T, begin func(*workflow.Run, typed.Task[[]byte, none], []byte) *workflow.Future[none]) {
 	testenv.SlowUnderRace(t)
 	const tasks = 110
 	upload := typed.Task[[]byte, none]{Service: "flows", Name: "upload", AtOnce: 1, Timeout: time.Hour}
@@ -25,7 +36,7 @@ func TestFanOutWaitsForRoom(t *testing.T) {
 	fn := func(w *workflow.Run, _ int) (_ int, err error) {
 		var all []*workflow.Future[none]
 		for range tasks {
-			all = append(all, workflow.Do(w, upload, payload))
+			all = append(all, begin(w, upload, payload))
 		}
 		for _, f := range all {
 			if err := f.Err(); err != nil {

@@ -51,6 +51,25 @@ func TestRunIsCheckedAndGoesOnAtTheStandby(t *testing.T) {
 	})
 }
 
+func TestCheckNamesTheBranchThatHasChanged(t *testing.T) {
+	release := func(quote any) ringcore.Service {
+		return reviews(func(w *workflow.Run) bool {
+			workflow.Go(w, "pricing", func() (any, error) {
+				if quote == nil {
+					return nil, w.After(time.Hour).Err()
+				}
+				return workflow.Local(w, "quote", func() (any, error) { return quote, nil })
+			})
+			return false
+		})
+	}
+	simulateRelease(t, 1, []ringcore.Service{release(nil)}, func(t *testing.T, a *site) {
+		a.Must(review.Start(t.Context(), a.Node(0), "draft7", 1))
+		a.ok("service check reviews", "unreadable: 0")
+		a.binary(release(5)).exits(base.ExitFailed, "service check reviews", "draft7", "would be held", `in the branch "pricing"`)
+	})
+}
+
 // quotes is a release whose runs read a Q, and then wait.
 func quotes[Q any](quote Q) ringcore.Service {
 	return reviews(func(w *workflow.Run) bool {
