@@ -124,18 +124,20 @@ type Task[A, R any] struct {
 	queue      string
 }
 
-// Retry is the retry policy of a task. The pause after the first failed try is one second, and it doubles after each
+// Retry is the retry policy of a task. The pause after the first failed try is FirstPause, and it grows by Factor after each
 // further failure, up to MaxPause. Random jitter shortens each pause by up to a quarter. The zero Retry allows ten
 // tries, which take about eight minutes.
 //
-// It is a struct with three fields:
+// It is a struct with five fields:
 //
 //   - Tries (int) is the maximum number of tries, including the first; at most 255. Zero means ten tries if For is zero
 //     too, and an unlimited number if For is set.
 //   - For (time.Duration) is how long the task may be retried, counted from when it was first queued. It may be [Forever].
 //     If it is zero, only Tries limits the retries. The task fails permanently if its next retry would be due after For has
 //     elapsed, or if a retry is still queued behind the task's Limit at that moment. For does not interrupt a running try.
-//   - MaxPause (time.Duration) is the longest pause between two tries; five minutes if zero.
+//   - MaxPause (time.Duration) is the longest pause between two tries; five minutes if zero, or FirstPause if that is longer.
+//   - FirstPause (time.Duration) is the pause after the first failed try; one second if zero. No pause is shorter than 10 ms.
+//   - Factor (float64) multiplies the pause after each further failure; 2 if zero. It is at least 1, which gives equal pauses.
 type Retry txstate.TaskRetry
 
 // ErrMayHaveRun is the error of a task with AtMostOnce whose try was cut short. The function may have done all of its work,

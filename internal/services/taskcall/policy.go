@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	defaultTries    = 10
-	defaultMaxPause = 5 * time.Minute
+	defaultTries      = 10
+	defaultFirstPause = time.Second
+	defaultFactor     = 2
+	defaultMaxPause   = 5 * time.Minute
 
 	maxTries  = math.MaxUint8 // a record counts no further
 	maxAtOnce = 1 << 16
@@ -90,7 +92,21 @@ func (p *Policy) Check() error {
 	case p.AtOnce < 0 || p.AtOnce > maxAtOnce:
 		return fmt.Errorf("the task %q has AtOnce %d: choose 1 to %d", p.Name, p.AtOnce, maxAtOnce)
 	}
-	return p.checkLimit()
+	return cmp.Or(p.checkPauses(), p.checkLimit())
+}
+
+func (p *Policy) checkPauses() error {
+	r := p.Retry
+	switch {
+	case r.FirstPause < 0:
+		return fmt.Errorf("the task %q has a negative Retry.FirstPause: leave it zero for %v", p.Name, defaultFirstPause)
+	case r.MaxPause > 0 && r.FirstPause > r.MaxPause:
+		return fmt.Errorf("the task %q has a Retry.FirstPause of %v, which is longer than its Retry.MaxPause of %v: raise that, or leave it zero",
+			p.Name, r.FirstPause, r.MaxPause)
+	case r.Factor != 0 && r.Factor < 1, math.IsNaN(r.Factor):
+		return fmt.Errorf("the task %q has Retry.Factor %v, but pauses cannot shrink: choose 1 for equal pauses, or more", p.Name, r.Factor)
+	}
+	return nil
 }
 
 // After is Retry.After, unless the task runs at most once.
@@ -126,13 +142,13 @@ type Again struct {
 
 // After returns what follows the failure of an attempt, of a task that was started age ago; nil if it has failed for good.
 func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
-	backoff := time.Second << min(attempt-1, 32)
+	backoff := r.pauseAfter(attempt)
 	busy, isBusy := errors.AsType[*BusyError](failure)
 	if isBusy { // such failures do not raise attempt
 		left := cmp.Or(r.For, patience) - age
 		backoff = max(backoff, min(age/4, left))
 	}
-	next := Again{Pause: min(backoff, cmp.Or(r.MaxPause, defaultMaxPause))}
+	next := Again{Pause: min(backoff, r.maxPause())}
 	// Tasks that have failed together must not come back together. Jitter shortens the pause, so MaxPause and For hold.
 	jitter := -system.Below(next.Pause/4 + 1)
 	if isBusy {
@@ -152,6 +168,17 @@ func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
 	}
 	next.Pause = max(next.Pause+jitter, minPause)
 	return &next
+}
+
+// pauseAfter returns the pause that follows an attempt, before MaxPause and jitter.
+func (r Retry) pauseAfter(attempt int) time.Duration {
+	growth := math.Pow(cmp.Or(r.Factor, defaultFactor), float64(attempt-1))
+	pause := float64(cmp.Or(r.FirstPause, defaultFirstPause)) * growth
+	return time.Duration(min(pause, float64(Forever)))
+}
+
+func (r Retry) maxPause() time.Duration {
+	return cmp.Or(r.MaxPause, max(defaultMaxPause, r.FirstPause))
 }
 
 func (r Retry) tries() int {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -49,5 +50,37 @@ func TestTasksThatFailedTogetherComeBackApart(t *testing.T) {
 	}
 	if most := slices.Max(slices.Collect(maps.Values(perSecond))); most > tasks/50 {
 		t.Errorf("%d of %d tasks come back in one second", most, tasks)
+	}
+}
+
+func TestPausesBeginAtFirstPauseAndGrowByFactor(t *testing.T) {
+	for _, c := range []struct {
+		retry   Retry
+		attempt int
+		want    time.Duration
+	}{
+		{Retry{}, 4, 8 * time.Second},
+		{Retry{FirstPause: 100 * time.Millisecond}, 1, 100 * time.Millisecond},
+		{Retry{FirstPause: 100 * time.Millisecond, Factor: 1.5}, 3, 225 * time.Millisecond},
+		{Retry{FirstPause: time.Minute, Factor: 1}, 9, time.Minute},
+		{Retry{FirstPause: time.Hour}, 2, time.Hour},
+		{Retry{FirstPause: time.Hour, MaxPause: 3 * time.Hour}, 2, 2 * time.Hour},
+		{Retry{FirstPause: time.Nanosecond}, 1, minPause},
+		{Retry{Factor: math.Inf(1), For: Forever}, 255, defaultMaxPause},
+		{Retry{MaxPause: time.Second / 2}, 1, time.Second / 2},
+	} {
+		p := Policy{Retry: c.retry}
+		got := p.After(io.EOF, c.attempt, 0).Pause
+		if err := p.Check(); err != nil || got > c.want || got < c.want*3/4 {
+			t.Errorf("%+v pauses for %v after try %d (%v), want about %v", c.retry, got, c.attempt, err, c.want)
+		}
+	}
+}
+
+func TestImpossiblePausesAreRefused(t *testing.T) {
+	for _, r := range []Retry{{FirstPause: -1}, {FirstPause: time.Hour, MaxPause: time.Minute}, {Factor: 0.5}, {Factor: -2}, {Factor: math.NaN()}} {
+		if p := (Policy{Retry: r}); p.Check() == nil {
+			t.Errorf("%+v is accepted", r)
+		}
 	}
 }

@@ -60,6 +60,9 @@ type TaskRetry struct {
 	Tries    int
 	For      time.Duration
 	MaxPause time.Duration
+
+	FirstPause time.Duration
+	Factor     float64
 }
 
 // FailedTries is what a task has been through.
