@@ -124,6 +124,7 @@ func (c *core) close() error {
 		c.home.older.close()
 	}
 	c.tasks.Stop()
+	c.home.older.close() // in case a new State has just started it again
 	c.cancel()
 	c.resizing.Wait() // from here on the host stays
 	var errs []error

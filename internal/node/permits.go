@@ -179,7 +179,7 @@ func (h *permitHome) updatePolicy(st *metadata.State) (settled bool) {
 	if hasHome(c.meta.State()) {
 		return true
 	}
-	if !h.unused {
+	if !h.unused && st.Removed[builtin.Permits] == 0 { // the leases of an earlier home may be longer than an upgrade's wait
 		c.permits.NoteBirth(asked)
 	}
 	return c.proposePolicy(metadata.Register(map[string]int{builtin.Permits: 0})) == nil

@@ -355,3 +355,21 @@ func TestLongTriesAndSlowRatesOutlastAnUpgradeAndARollback(t *testing.T) {
 		s.wantCalls(3)
 	}, holdAt(1))
 }
+
+// The leases that the first home has given out may outlast both changes.
+func TestSecondUpgradeWaitsForTheLongestLease(t *testing.T) {
+	story(t, 3, job{Limit: typed.Limit{AtOnce: 3}, WorkerTimeout: 2 * time.Minute}, func(s *shop) {
+		s.worker(worker.Config{}, s.lasting)
+		s.wantStart(5*time.Second, "first")
+		for _, version := range []int{1, permits.RecordsVersion} {
+			for _, n := range s.Nodes() {
+				s.Restart(n, holdAt(version))
+			}
+			s.awaitHome(version == permits.RecordsVersion)
+		}
+		s.order("second", order{Args: "0s"})
+		time.Sleep(time.Minute)
+		s.wantCalls(1)
+		s.want(2*time.Minute, "second", "ok 0s")
+	})
+}
