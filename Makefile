@@ -143,10 +143,10 @@ fmt: ## format the code
 vuln: ## look for known vulnerabilities; needs to reach vuln.go.dev, or VULNDB=<url>
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db $(VULNDB)) ./...
 
-docs: ## regenerate docs/reference/cli.md, docs/reference/http.md, the wire tables and admin/openapi.json; write manual pages to dist/man
+docs: ## regenerate docs/reference/cli.md, docs/reference/http.md and admin/openapi.json; write manual pages to dist/man
 	$(GO) run ./cmd/ringcore docs markdown docs/reference
 	$(GO) run ./cmd/ringcore docs man dist/man
-	RINGCORE_TEST_UPDATE=1 $(GO) test -count=1 -run '^(TestWirePage|TestOpenAPIIsCurrent)$$' ./dataplane/wire/ ./admin/ >/dev/stderr
+	RINGCORE_TEST_UPDATE=1 $(GO) test -count=1 -run '^TestOpenAPIIsCurrent$$' ./admin/ >/dev/stderr
 
 dist: ## build reproducible archives and SHA256SUMS in dist/; PLATFORMS=linux/amd64
 	PLATFORMS="$(PLATFORMS)" deploy/dist.sh
