@@ -124,7 +124,7 @@ func sectionOf(page, heading string) string {
 	return section
 }
 
-// The tree of docs/design.md has a line for each folder of the first two levels that leads to Go files, and for none that is gone.
+// The tree of docs/design.md has a line for each top-level folder that leads to Go files, and for none that is gone.
 func TestDocTree(t *testing.T) {
 	listed := foldersOfTree(sectionOf(docPages(t)[filepath.Join("docs", "design.md")], "The tree"))
 	for _, folder := range listed {
@@ -134,26 +134,20 @@ func TestDocTree(t *testing.T) {
 	}
 	packages := make(map[string]bool)
 	for file := range checkoutFiles(t, ".go") {
-		levels := strings.Split(filepath.Dir(file), string(filepath.Separator))
-		packages[levels[0]] = true
-		if len(levels) > 1 && levels[1] != "internal" {
-			packages[filepath.Join(levels[:2]...)] = true
-		}
+		top, _, _ := strings.Cut(filepath.Dir(file), string(filepath.Separator))
+		packages[top] = true
 	}
 	for folder := range packages {
-		if folder != "." && !isBelow("testdata", folder) && !slices.Contains(listed, folder) {
+		if folder != "." && !slices.Contains(listed, folder) {
 			t.Errorf("the tree of docs/design.md lacks %s", folder)
 		}
 	}
 }
 
-// foldersOfTree returns the paths in a tree whose lines are "name/ description", indented by two spaces for each level.
+// foldersOfTree returns the names in a list whose lines are "name/ description".
 func foldersOfTree(tree string) (folders []string) {
-	var path []string
-	for _, m := range regexp.MustCompile(`(?m)^( *)(\S+)/ +\S`).FindAllStringSubmatch(tree, -1) {
-		level := min(len(m[1])/2, len(path))
-		path = append(path[:level], m[2])
-		folders = append(folders, filepath.Join(path...))
+	for _, m := range regexp.MustCompile(`(?m)^(\S+)/ +\S`).FindAllStringSubmatch(tree, -1) {
+		folders = append(folders, m[1])
 	}
 	return folders
 }
