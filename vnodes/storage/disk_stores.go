@@ -143,7 +143,9 @@ func (d *Disk) release(s *diskStore) error {
 	defer d.mu.Unlock()
 	d.unregister(s)
 	if needs {
-		d.blocked[s.name] = &blocked{from: at, err: fmt.Errorf("its newest records are in the log, which is read at the next start: %w", ErrClosed)}
+		err := fmt.Errorf("store %s was closed before its newest records were written to its file; "+
+			"they are still in the commit log, so restart the node to recover them: %w", s.name, ErrClosed)
+		d.blocked[s.name] = &blocked{from: at, err: err}
 		d.memtableBytes.Add(-s.freeMemtables())
 	}
 	return nil

@@ -148,8 +148,11 @@ func (e *Env) diskOptions() storage.Options {
 	}
 }
 
-// PinReplicas journals the N of new services and gives the others the N of their first
-// registration: with another, new slots would be empty and answer "not found".
+// PinReplicas keeps each service at the N, its number of replicas, with which this node has first run it. It stores the N of
+// a new service in the journal, and replaces the declared N of a known service by the stored one.
+//
+// A release that declares a higher N would otherwise get further replicas to which nothing has copied the data. They would
+// answer "not found" for keys that exist. Only ringcore service set changes the number, since it fills the new replicas.
 func (e *Env) PinReplicas() error {
 	for _, svc := range e.Listed {
 		n, err := e.Journal.Replicas(svc.Name, svc.N)
