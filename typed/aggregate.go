@@ -3,6 +3,7 @@ package typed
 import (
 	"context"
 	"errors"
+	"iter"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -65,6 +66,7 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 				}
 				return keys, known
 			},
+			scan: func(tx *ringcore.Tx, from []byte) iter.Seq2[[]byte, bool] { return scanKeys[A, R](tx, args, "", from) },
 			add: func(tx *ringcore.Tx, key []byte, r ringcore.Record) error {
 				v, ok, err := read(tx, args, key, r)
 				if ok && err == nil {

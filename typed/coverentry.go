@@ -30,8 +30,11 @@ func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args
 
 // eachKey emits an item for every key of a bucket that has maps.
 func (c Cover[A, T]) eachKey(scanned string, read func(tx *ringcore.Tx, args A, key []byte) (T, bool, error)) Method {
-	item := func(tx *ringcore.Tx, args A, key []byte) (ringcore.Item, error) {
+	item := func(tx *ringcore.Tx, args A, key []byte, worthReading bool) (ringcore.Item, error) {
 		leftOut := ringcore.Item{Key: key, Deleted: true} // it shows that the scan makes progress
+		if !worthReading {
+			return leftOut, nil
+		}
 		value, wanted, err := read(tx, args, key)
 		if !wanted || err != nil {
 			return leftOut, err
@@ -49,8 +52,8 @@ func (c Cover[A, T]) eachKey(scanned string, read func(tx *ringcore.Tx, args A, 
 		if !tx.Exact() { // entries show no stamps, so each replica's answer must be right on its own
 			return errBehind
 		}
-		for key := range c.keysToRead(tx, scanned, args) {
-			it, err := item(tx, args, key)
+		for key, worthReading := range c.keysToRead(tx, scanned, args) {
+			it, err := item(tx, args, key, worthReading)
 			if err != nil {
 				return err
 			}
@@ -63,19 +66,15 @@ func (c Cover[A, T]) eachKey(scanned string, read func(tx *ringcore.Tx, args A, 
 	return method
 }
 
-// keysToRead yields the keys that args select, or else all keys of the bucket that have maps.
-func (Cover[A, T]) keysToRead(tx *ringcore.Tx, scanned string, args A) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		if keys, _, known := selectKeys[A, T](tx, args, coverStart(tx)); known {
-			for _, key := range keys {
-				if !yield([]byte(key)) {
-					return
-				}
-			}
-			return
-		}
-		for bucket, key := range tx.MapOwners(scanned, coverStart(tx)) {
-			if bucket != scanned || !yield(key) {
+// keysToRead yields the keys that args select, or else those of a scan.
+func (Cover[A, T]) keysToRead(tx *ringcore.Tx, scanned string, args A) iter.Seq2[[]byte, bool] {
+	keys, _, known := selectKeys[A, T](tx, args, coverStart(tx))
+	if !known {
+		return scanKeys[A, T](tx, args, scanned, coverStart(tx))
+	}
+	return func(yield func(key []byte, worthReading bool) bool) {
+		for _, key := range keys {
+			if !yield([]byte(key), true) {
 				return
 			}
 		}

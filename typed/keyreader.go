@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/ringcore/ringcore"
@@ -15,6 +16,9 @@ type keyReader[T any] interface {
 	// SelectKeys spares the scan, unless it reports false. It returns the only keys that are worth reading, in any order.
 	// For an Aggregate, it also returns the result of all others.
 	SelectKeys(tx *ringcore.Tx) (keys []string, others T, known bool)
+	// ScanKeys is that scan. It visits the keys that are worth reading, in order from a key on, and now and then another to
+	// show its progress. It leaves its error in tx.
+	ScanKeys(tx *ringcore.Tx, from []byte, visit func(key []byte, worthReading bool) bool)
 }
 
 func readsKeys[A, T any]() bool {
@@ -48,11 +52,17 @@ func (m Methods) RunParser() roster.Parser {
 	return nil
 }
 
-// ascendMapOwners is Tx.Ascend for the keys with maps in the bucket with the empty name. Their records are empty.
-func ascendMapOwners(tx *ringcore.Tx, from []byte, each func(key []byte, r ringcore.Record) bool) {
-	for bucket, key := range tx.MapOwners("", from) {
-		if bucket != "" || !each(key, ringcore.Record{}) {
+// scanKeys is ScanKeys for any arguments. Others than a keyReader read each key of a bucket that has maps.
+func scanKeys[A, T any](tx *ringcore.Tx, args A, scanned string, from []byte) iter.Seq2[[]byte, bool] {
+	return func(yield func(key []byte, worthReading bool) bool) {
+		if reader, ok := any(args).(keyReader[T]); ok {
+			reader.ScanKeys(tx, from, yield)
 			return
+		}
+		for bucket, key := range tx.MapOwners(scanned, from) {
+			if bucket != scanned || !yield(key, true) {
+				return
+			}
 		}
 	}
 }

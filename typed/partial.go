@@ -3,6 +3,7 @@ package typed
 import (
 	"bytes"
 	"errors"
+	"iter"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -41,6 +42,7 @@ type accumulator struct {
 	ofMaps bool // see keyReader
 	// narrow returns the keys that a keyReader selects, and adds the result of all others.
 	narrow func(*ringcore.Tx) (keys []string, known bool)
+	scan   func(tx *ringcore.Tx, from []byte) iter.Seq2[[]byte, bool] // see keyReader.ScanKeys
 
 	add  func(tx *ringcore.Tx, key []byte, r ringcore.Record) error
 	take func(*ringcore.Tx) (result []byte, ok bool, err error) // of the records since the last take; false if none counts
@@ -74,6 +76,9 @@ func (r *request) aggregateRanges(tx *ringcore.Tx, emit func(ringcore.Item) erro
 			return acc.aggregateKeys(tx, keys, emit)
 		}
 	}
+	if acc.ofMaps {
+		return acc.aggregateScan(tx, from, emit)
+	}
 	for {
 		last, more, err := acc.addRange(tx, from)
 		switch {
@@ -82,13 +87,47 @@ func (r *request) aggregateRanges(tx *ringcore.Tx, emit func(ringcore.Item) erro
 		case err != nil:
 			return emit(failedRange(err))
 		}
-		result, ok, err := acc.take(tx)
-		it := ringcore.Item{Key: append([]byte(rangeKey), last...), Value: partial(result, err), Deleted: !ok}
-		if err := emit(it); err != nil || !more {
+		if err := emit(acc.takeRange(tx, last)); err != nil || !more {
 			return err
 		}
 		from = append(last, 0)
 	}
+}
+
+// takeRange returns the item of the range that ends with the key last.
+func (acc accumulator) takeRange(tx *ringcore.Tx, last []byte) ringcore.Item {
+	result, ok, err := acc.take(tx)
+	return ringcore.Item{Key: append([]byte(rangeKey), last...), Value: partial(result, err), Deleted: !ok}
+}
+
+// aggregateScan answers the form ByRange from the scan of a keyReader. A range also ends wherever that shows its progress.
+func (acc accumulator) aggregateScan(tx *ringcore.Tx, from []byte, emit func(ringcore.Item) error) error {
+	var last []byte
+	records := 0
+	for key, worthReading := range acc.scan(tx, from) {
+		var err error
+		if worthReading {
+			err = acc.add(tx, key, ringcore.Record{})
+		}
+		switch {
+		case tx.Err() != nil:
+			return tx.Err()
+		case err != nil:
+			return emit(failedRange(err))
+		}
+		last = append(last[:0], key...)
+		records++
+		if records == rangeRecords || !worthReading {
+			records = 0
+			if err := emit(acc.takeRange(tx, last)); err != nil {
+				return err
+			}
+		}
+	}
+	if records == 0 || tx.Err() != nil {
+		return tx.Err()
+	}
+	return emit(acc.takeRange(tx, last))
 }
 
 // aggregateKeys answers the form ByRange from the keys that narrow has returned.
@@ -119,11 +158,7 @@ func (acc accumulator) addRange(tx *ringcore.Tx, from []byte) (last []byte, more
 	records := 0
 	size := 0
 	last = bytes.Clone(from)
-	ascend := (*ringcore.Tx).Ascend
-	if acc.ofMaps {
-		ascend = ascendMapOwners
-	}
-	ascend(tx, from, func(key []byte, r ringcore.Record) bool {
+	tx.Ascend(from, func(key []byte, r ringcore.Record) bool {
 		size += len(key) + len(r.Value)
 		more = records == rangeRecords || records > 0 && size > rangeBytes
 		if more {

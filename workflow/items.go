@@ -21,6 +21,14 @@ func (f itemFilter) SelectKeys(tx *ringcore.Tx) (keys []string, _ runcalls.Items
 	return keys, runcalls.Items{}, known
 }
 
+// ScanKeys finds the same runs without a roster.
+func (f itemFilter) ScanKeys(tx *ringcore.Tx, from []byte, visit func(key []byte, worthReading bool) bool) {
+	scanRuns(tx, from, func(header []byte) bool {
+		head := record.ParseHead(header)
+		return head.Busy || head.State == nil // ReadKey reports the damage
+	}, visit)
+}
+
 // ReadKey returns the waiting items of the key's run that f selects.
 func (f itemFilter) ReadKey(tx *ringcore.Tx, key []byte) (list runcalls.Items, found bool, _ error) {
 	store, found := record.OpenOf(tx, key)

@@ -63,8 +63,8 @@ func statusOfPast(tx *ringcore.Tx, run *record.PastRun) Status {
 	status.Execution = run.Execution
 	status.Reason = run.Reason
 	status.Problem = run.Ending.ProblemFor(tx.Caller())
-	if tx.Caller() != "" { // as in turn.status
-		status.Reason = ""
+	if tx.Caller() != "" {
+		return status.forEndUser()
 	}
 	return status
 }

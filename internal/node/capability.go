@@ -111,6 +111,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: runcalls.TimeoutCapability, Newest: 1},
 		{Name: runcalls.ExecutionsCapability, Newest: 1},
 		{Name: runcalls.BranchesCapability, Newest: 1},
+		{Name: runcalls.LabelsCapability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},
 		{Name: membercaps.LogReplacement, Newest: 1},

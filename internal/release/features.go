@@ -95,4 +95,5 @@ var Features = []Feature{
 	{10, "workflow-executions", 1, Stored, "let the messages and timers of Begin and Only run, let the cancelled runs with StopOnCancel " +
 		"end, and let runs answer their requests. Expect Begin, Only and requests to fail, and past runs to be unreadable"},
 	{10, "workflow-branches", 1, Stored, "let the runs with branches finish. Release 9 would hold them until the next upgrade"},
+	{10, "workflow-labels", 1, Harmless, "expect Find to fail. Runs keep their labels"},
 }

@@ -58,6 +58,9 @@ const ExecutionsCapability = "workflow-executions"
 // BranchesCapability says that all members replay the branches of workflow.Go.
 const BranchesCapability = "workflow-branches"
 
+// LabelsCapability says that all members store the labels of runs, and search by them.
+const LabelsCapability = "workflow-labels"
+
 // NeedsExecutions reports whether a method of a service with workflows is one that came with that capability.
 func NeedsExecutions(method string) bool {
 	return method == Disown || method == DisownAll || strings.HasSuffix(method, BeginSuffix) || strings.HasSuffix(method, OnlySuffix)

@@ -54,6 +54,9 @@ type Tasks interface {
 type Runs interface {
 	// SelectRuns asks the replica's roster. It returns nil if the query must scan.
 	SelectRuns(*roster.Query) (*roster.Selection, error)
+	// ScanRuns reads the runs' headers in one pass. It visits the keys whose header is wanted, in order from a key on, and now and
+	// then another to show its progress. wanted must run none of an author's code.
+	ScanRuns(from []byte, wanted func(header []byte) bool, visit func(key []byte, wanted bool) bool) error
 	// FailingTask returns a key's task of that name, with its next try as Until; nil unless it has failed and has tries left.
 	FailingTask(key []byte, name string) (*Failing, error)
 }

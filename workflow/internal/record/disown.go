@@ -12,7 +12,10 @@ func (h *Header) Disown(p Parent, startedIt bool) (changed bool) {
 	if h.Disowned || !isParent {
 		return false
 	}
-	h.FormerParents = slices.DeleteFunc(slices.Clone(h.FormerParents), func(other Parent) bool { return other == p })
+	if slices.Contains(h.FormerParents, p) {
+		h.keepPastParents(p)
+	}
+	h.FormerParents = slices.DeleteFunc(slices.Clone(h.FormerParents), p.is)
 	h.Disowned = !slices.ContainsFunc(known, func(other Parent) bool { return other != p })
 	return true
 }

@@ -43,7 +43,7 @@ func (h *Header) BecomeIndependent() {
 // AddParent has p get the run's outcome, in place of the steps that it replaces. It returns false if too many wait already.
 // If the start of p is older than the run, p is the step that may be gone, so it replaces no other.
 func (h *Header) AddParent(p Parent, olderThanRun bool) (added bool) {
-	h.RemoveParent(p)
+	h.Parents = slices.DeleteFunc(h.Parents, p.is)
 	if !olderThanRun {
 		h.Parents = slices.DeleteFunc(h.Parents, p.Replaces)
 	}
@@ -57,7 +57,22 @@ func (h *Header) AddParent(p Parent, olderThanRun bool) (added bool) {
 
 // RemoveParent forgets a parent's step that no longer waits for the run.
 func (h *Header) RemoveParent(p Parent) {
-	h.Parents = slices.DeleteFunc(h.Parents, func(other Parent) bool { return other == p })
+	if slices.Contains(h.Parents, p) {
+		h.keepPastParents(p)
+	}
+	h.Parents = slices.DeleteFunc(h.Parents, p.is)
+}
+
+func (p *Parent) is(other Parent) bool { return *p == other }
+
+// keepPastParents precedes the removal of parents from another list, so that a search by parent still finds the run. Of too
+// many it keeps the first, which have started the run.
+func (h *Header) keepPastParents(parents ...Parent) {
+	for _, p := range parents {
+		if len(h.PastParents) < MaxParents && !slices.ContainsFunc(h.PastParents, p.SameKey) {
+			h.PastParents = append(slices.Clip(h.PastParents), Parent{Service: p.Service, Key: p.Key})
+		}
+	}
 }
 
 // RunFor makes p, which starts or retries the run, the only step that waits for it.
@@ -68,4 +83,7 @@ func (h *Header) RunFor(p Parent) {
 }
 
 // ForgetFormerParents follows telling them that the run's failure is no longer final.
-func (h *Header) ForgetFormerParents() { h.FormerParents = nil }
+func (h *Header) ForgetFormerParents() {
+	h.keepPastParents(h.FormerParents...)
+	h.FormerParents = nil
+}

@@ -55,6 +55,7 @@ func (h *Header) Decide(final State) { h.State = final }
 func (h *Header) End(tx *ringcore.Tx) {
 	h.Ended = h.NextTime(tx)
 	if h.State != Completed {
+		h.keepPastParents(h.FormerParents...)
 		h.FormerParents = h.Parents
 	} else if len(h.Parents) > 0 {
 		h.CompletedFor = h.Parents

@@ -209,6 +209,11 @@ func (t *coverTx) SelectRuns(q *roster.Query) (*roster.Selection, error) {
 	return x.selectRuns(t.ctx, q)
 }
 
+// ScanRuns implements txstate.Runs. It runs beside the worker, so commands go on.
+func (t *coverTx) ScanRuns(from []byte, wanted func(header []byte) bool, visit func(key []byte, wanted bool) bool) error {
+	return runHeaders.Select(t, from, wanted, visit)
+}
+
 // FailingTask implements txstate.Runs.
 func (t *coverTx) FailingTask(key []byte, name string) (*txstate.Failing, error) {
 	return t.calls().FailingTask(hidden.Owner{Key: key}, name)
@@ -226,5 +231,7 @@ func (t *commandTx) FailingTask(key []byte, name string) (task *txstate.Failing,
 // Other calls than coverage calls learn nothing else from txstate.Runs. They may hold the worker, which the roster needs.
 
 func (*txn) SelectRuns(*roster.Query) (*roster.Selection, error) { return nil, nil }
+
+func (*txn) ScanRuns([]byte, func([]byte) bool, func([]byte, bool) bool) error { return nil }
 
 func (*txn) FailingTask([]byte, string) (*txstate.Failing, error) { return nil, nil }

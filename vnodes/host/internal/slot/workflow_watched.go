@@ -117,6 +117,11 @@ func (w *watchedHost) SelectRuns(q *roster.Query) (*roster.Selection, error) {
 	return w.host.SelectRuns(q)
 }
 
+func (w *watchedHost) ScanRuns(from []byte, wanted func([]byte) bool, visit func([]byte, bool) bool) error {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.ScanRuns(from, wanted, visiting(w.runner, visit))
+}
+
 func (w *watchedHost) FailingTask(key []byte, name string) (*txstate.Failing, error) {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.FailingTask(key, name)
