@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 // parseMoment reads the value of --at.
 func parseMoment(text string, now time.Time) (time.Time, error) {
 	const hint = `write 2026-03-01T14:05:09Z or "2026-03-01 23:05:09+0900"; "2026-03-01 14:05:09" or 14:05:09 in this machine's time zone; or "10m ago"`
-	t, ok := readMoment(strings.TrimSpace(text), now)
+	t, ok := base.ReadMoment(strings.TrimSpace(text), now)
 	switch {
 	case !ok || t.IsZero():
 		return t, base.Usagef(hint, "--at %q is no time", text)
@@ -19,55 +18,6 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 		return t, base.Usagef("check its time zone; without --at the newest state is restored", "--at %s lies %s in the future", text, t.Sub(now).Round(time.Second))
 	}
 	return t, nil
-}
-
-func readMoment(text string, now time.Time) (time.Time, bool) {
-	if ago, ok := strings.CutSuffix(text, "ago"); ok || strings.HasPrefix(text, "-") {
-		d, err := base.ParseDuration(shortUnits(strings.TrimPrefix(strings.TrimSpace(ago), "-")))
-		return now.Add(-d.Abs()), err == nil
-	}
-	if digits, ok := strings.CutPrefix(text, "@"); ok {
-		sinceEpoch, err := time.ParseDuration(digits + "s")
-		return time.Unix(0, 0).Add(sinceEpoch), err == nil
-	}
-	if timeOfDay.MatchString(text) {
-		text = now.Format(time.DateOnly) + " " + text
-	}
-	for _, layout := range momentLayouts() {
-		t, err := time.ParseInLocation(layout, strings.ToUpper(text), now.Location())
-		if err == nil && (strings.Contains(layout, "07") || knownZone(t, now)) {
-			return t, true
-		}
-	}
-	return time.Time{}, false
-}
-
-var timeOfDay = regexp.MustCompile(`^\d\d?:`)
-
-// momentLayouts are the forms in which logs, databases and date print times. Seconds may have a fraction.
-func momentLayouts() []string {
-	layouts := []string{time.RFC1123, time.RFC1123Z, time.UnixDate, time.RubyDate, time.ANSIC}
-	zones := []string{"", "Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " Z07", " MST", " -0700 MST"}
-	for _, zone := range zones {
-		layouts = append(layouts, "20060102T150405"+zone)
-		for _, day := range []string{"2006-01-02T", "2006-01-02 ", "2006/01/02 "} {
-			layouts = append(layouts, day+"15:04:05"+zone, day+"15:04"+zone)
-		}
-	}
-	return layouts
-}
-
-// knownZone reports whether t is in UTC or in the zone of now. Package time takes any other abbreviation for UTC.
-func knownZone(t, now time.Time) bool {
-	name, _ := t.Zone()
-	return t.Location() == now.Location() || name == "UTC" || name == "GMT"
-}
-
-var unitWord = regexp.MustCompile(`(\d) *(?:(w)eek|(d)ay|(h)our|(m)in(?:ute)?|(s)ec(?:ond)?)s?\b`)
-
-// shortUnits turns "1 hour 5 min" into "1h5m".
-func shortUnits(text string) string {
-	return strings.ReplaceAll(unitWord.ReplaceAllString(text, "$1$2$3$4$5$6"), " ", "")
 }
 
 // momentText is a value of --at that chooses the segment of time t.

@@ -38,6 +38,7 @@ type runStatus struct {
 	Execution string
 	Replaced  bool
 	Parents   []struct{ Service, Key string }
+	Labels    map[string]string
 }
 
 type runStep struct {
@@ -127,78 +128,6 @@ func (w workflows) read(ctx context.Context, r base.Request, v any) (json.RawMes
 func (w workflows) status(ctx context.Context, key string) (run runStatus, reply json.RawMessage, err error) {
 	reply, err = w.read(ctx, w.request(http.MethodGet, "status", key), &run)
 	return run, reply, err
-}
-
-// listTimeout is so long because a page may need a scan of all runs that are kept, as after a restart.
-const listTimeout = 5 * time.Minute
-
-// allowForListing is the PreRun of a command that lists runs.
-func (a *app) allowForListing(cmd *cobra.Command, _ []string) {
-	if !cmd.Flags().Changed("timeout") {
-		a.Timeout = max(a.Timeout, listTimeout)
-	}
-}
-
-// list returns a page of runs.
-func (w workflows) list(ctx context.Context, state, name, after string, limit uint) (runs []listedRun, reply json.RawMessage, err error) {
-	r := w.request(http.MethodPost, "list", "")
-	r.Query.Set("limit", fmt.Sprint(limit))
-	r.Query.Set("after", after)
-	r.Body, err = json.Marshal(map[string]string{"state": state, "workflow": name})
-	if err != nil {
-		return nil, nil, err
-	}
-	reply, err = w.read(ctx, r, &runs)
-	return runs, reply, err
-}
-
-func (a *app) workflowList() *cobra.Command {
-	var state, name, after string
-	var limit uint
-	cmd := base.Command("list SERVICE", "List the runs of a service, by key", a.withWorkflows(func(ctx context.Context, w workflows, _ string) error {
-		if state != "" && !slices.Contains(runStates, state) {
-			return base.Usagef("use one of "+strings.Join(runStates, ", "), "there is no state %q", state)
-		}
-		runs, reply, err := w.list(ctx, state, name, after, limit)
-		if err != nil {
-			return err
-		}
-		return a.Print(reply, func() error { return a.printRuns(runs) })
-	}))
-	cmd.PreRun = a.allowForListing
-	cmd.Example = "  ringcore workflow list orders --state held"
-	cmd.Flags().StringVar(&state, "state", "", "only runs in this state: "+strings.Join(runStates, ", "))
-	cmd.Flags().StringVar(&name, "workflow", "", "only runs of this workflow")
-	cmd.Flags().UintVar(&limit, "limit", 100, "at most this many runs, up to 1000")
-	cmd.Flags().StringVar(&after, "after", "", "continue where an earlier listing ended")
-	return cmd
-}
-
-// listedRun is an admin.MethodItem of workflow.list.
-type listedRun struct {
-	Key, Encoding, Next string
-	Value               runStatus
-}
-
-func (a *app) printRuns(runs []listedRun) error {
-	if len(runs) == 0 {
-		a.Note("there are no such runs")
-		return nil
-	}
-	var rows base.Rows
-	for i := range runs {
-		key := runs[i].Key
-		if runs[i].Encoding != "" {
-			key = runs[i].Encoding + ":" + key
-		}
-		run := &runs[i].Value
-		rows.Add(key, run.Workflow, run.stateText(), base.LocalTime(run.Started), lasted(run.Started, run.Ended), base.Dash(run.Reason))
-	}
-	err := base.PrintTable(a.Out, "KEY WORKFLOW STATE STARTED TIME REASON", rows, "STARTED")
-	if next := runs[len(runs)-1].Next; next != "" {
-		a.Note("there may be more runs: add --after=%s", base.ShellWord(next))
-	}
-	return err
 }
 
 func (a *app) workflowShow() *cobra.Command {

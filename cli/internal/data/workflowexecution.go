@@ -137,4 +137,7 @@ func (a *app) printIdentity(run *runStatus) {
 	for _, parent := range run.Parents {
 		fmt.Fprintf(a.Out, "parent    %s %s\n", parent.Service, base.ShellWord(parent.Key))
 	}
+	if len(run.Labels) > 0 {
+		fmt.Fprintf(a.Out, "labels    %s\n", run.labelsText())
+	}
 }

@@ -144,7 +144,7 @@ func (a *app) visitRuns(ctx context.Context, w workflows, state, workflow string
 	for done := 0; ; {
 		var runs []listedRun
 		err := base.Retry(ctx, func() (err error) {
-			runs, _, err = w.list(ctx, state, workflow, after, retryPage)
+			runs, _, err = w.list(ctx, runSearch{State: state, Workflow: workflow}, after, retryPage)
 			return err
 		})
 		if err != nil || len(runs) == 0 {
