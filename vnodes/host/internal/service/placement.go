@@ -61,7 +61,13 @@ func (s *Service) PlacedOn(r *ring.Ring, p ring.Partition, node ring.NodeID) boo
 
 // ReadsOneSlot reports whether the service has one replica, or is gaining its second. A fallback may then
 // hold the only copy of a write.
-func (s *Service) ReadsOneSlot(r *ring.Ring) bool { return s.Replicas(r) == 1 || s.Count(r).Old == 1 }
+func (s *Service) ReadsOneSlot(r *ring.Ring) bool {
+	count := s.Count(r)
+	if count.Old == 1 {
+		return true
+	}
+	return cmp.Or(count.N, r.N) == 1 && !s.Dormant(r)
+}
 
 // Established leaves out the replicas that are still being added.
 func Established(replicas []ring.Replica) []ring.Replica {
