@@ -74,15 +74,15 @@ func onServing(w *workflow.Run, plan []treatment) (int, error) {
 	return 0, nil
 }
 
-// askUntilAnswered repeats a request, and starts a run if the key has no open one.
+// askUntilAnswered repeats a request, and starts a run if the key has no open one. It keeps its idempotency key after a
+// refusal too, since an earlier attempt whose outcome is unknown may still arrive, and find the new run.
 func askUntilAnswered(ctx context.Context, on typed.Caller, key string, n int, plan []treatment) (reply int, err error) {
-	for refusals := 0; ctx.Err() == nil; time.Sleep(time.Second) {
-		reply, err = addTo.Once(fmt.Sprint(n, " ", refusals)).Do(ctx, on, key, n)
+	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+		reply, err = addTo.Once(fmt.Sprint(n)).Do(ctx, on, key, n)
 		switch {
 		case err == nil, errors.Is(err, errRefused), errors.Is(err, workflow.ErrNoReply):
 			return reply, err
 		case errors.Is(err, ringcore.ErrConflict), errors.Is(err, ringcore.ErrNotFound):
-			refusals++
 			_ = serving.Start(ctx, on, key, plan) // the next request shows whether some run is open
 		}
 	}
