@@ -41,8 +41,9 @@ func (t Task[A, R]) Remote() Method {
 //
 //	err := encode.Queue("gpu").Start(tx, film)
 //
-// The name has up to 255 bytes of printable text. With an empty name, as without Queue, any worker of the task may run
-// it. The queue has no effect while the nodes run the task themselves. It needs the capability task-workers.
+// The name has up to 255 bytes of printable text. Any other makes the start or the workflow's step fail with the code
+// bad_request. With an empty name, as without Queue, any worker of the task may run it. The queue has no effect while the
+// nodes run the task themselves. It needs the capability task-workers.
 func (t Task[A, R]) Queue(name string) Task[A, R] {
 	t.queue = name
 	return t
@@ -58,7 +59,7 @@ func checkQueue(tx *ringcore.Tx, name string) error {
 		return nil
 	}
 	if err := work.CheckName("queue", name); err != nil {
-		return Permanent(err)
+		return taskcall.BadCall(err)
 	}
 	if tx.Capability(work.Capability) == 0 {
 		return work.ErrNoCapability
@@ -160,7 +161,7 @@ func (m remoteTasks) Prepare(body []byte) (taskcall.Prepared, error) {
 	}
 	try, _ := onetry.Parse(f.header.Envelope.Head)
 	value := taskcall.Value{Bytes: args, Binary: !f.takes.isJSON}
-	return taskcall.Prepared{Args: value, Attempt: try.Attempt, Timeout: f.policy.Timeout, Spaced: try.Gap > 0}, nil
+	return taskcall.Prepared{Args: value, Attempt: try.Attempt, Timeout: f.policyOfCall().Timeout, Spaced: try.Gap > 0}, nil
 }
 
 func (m remoteTasks) Space(body []byte, now time.Time) (wait time.Duration, crowded []byte) {

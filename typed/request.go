@@ -103,7 +103,7 @@ func acceptedMarks(kind string) header.Marks {
 	case command:
 		return header.Once | header.JSON
 	case task:
-		return header.Task | header.Queue | header.JSON
+		return header.OfTask | header.JSON
 	case cover:
 		return header.Coverage | header.JSON
 	}

@@ -35,6 +35,8 @@ type Failure struct {
 	Canceled bool `json:"canceled,omitzero"`
 	// MayHaveRun reports that the error is [ErrMayHaveRun].
 	MayHaveRun bool `json:"may_have_run,omitzero"`
+	// Expired reports that the error is [ErrExpired]. Attempts may then include a try that had not begun.
+	Expired bool `json:"expired,omitzero"`
 }
 
 // maxFailureText keeps a Failure small enough to be passed on.
@@ -44,10 +46,9 @@ const maxFailureText = 16 << 10
 // use it to call other systems. Each attempt to run a task is called a try. All tries of a task get the same run.ID,
 // which identifies that task and not a workflow run.
 //
-// A task's options cannot be changed for a single call. They come from the declaration on which you called By when you
-// built the service. If you copy that declaration, change its Timeout, Heartbeat, WorkerTimeout, Retry or AtMostOnce, and start
-// the copy, the change is ignored and the cluster's status shows a warning. To run the same function with other options,
-// declare a second task with another Name.
+// A task's options come from the declaration on which you called By when you built the service. Use [Task.With] to give one
+// call its own Timeout, Heartbeat or Retry. If you instead change the fields of a copy of the declaration, and start that, the
+// change is ignored and the cluster's status shows a warning.
 type Task[A, R any] struct {
 	Service string
 	Name    string // unique among the service's tasks; keep it stable across releases
@@ -122,6 +123,7 @@ type Task[A, R any] struct {
 	named      bool // Named was called
 	id         string
 	queue      string
+	options    TaskOptions
 }
 
 // Retry is the retry policy of a task. The pause after the first failed try is FirstPause, and it grows by Factor after each
@@ -177,9 +179,9 @@ func RetryAfter(err error, d time.Duration) error {
 // system as an idempotency key. If it returns an error, it is retried according to Retry, unless the error is
 // [Permanent].
 //
-// The function must return when ctx is cancelled. That happens at the Timeout, after a missed Heartbeat, after
-// tx.Cancel or tx.Purge, and when the node stops or loses contact with the cluster. If another node becomes the
-// partition's leader, ctx is not cancelled and the function keeps running.
+// The function must return when ctx is cancelled. That happens at the Timeout, after a missed Heartbeat, at the end of
+// TaskOptions.Within, after tx.Cancel or tx.Purge, and when the node stops or loses contact with the cluster. If another node
+// becomes the partition's leader, ctx is not cancelled and the function keeps running.
 //
 // To run the function in another process, list [Task.Remote] on the nodes, and pass the result of By to worker.Run.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
@@ -332,7 +334,14 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, t.queue, body); err != nil {
+	var stored []byte
+	if t.options.isSet() {
+		if err := t.options.check(tx, t.Name, t.AtMostOnce); err != nil {
+			return err
+		}
+		stored = t.options.stored(t.options.deadline(tx.Now())).Encode()
+	}
+	if err := startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, t.queue, stored, body); err != nil {
 		return err
 	}
 	options := txstate.TaskOptions{Timeout: t.Timeout, Heartbeat: t.Heartbeat, Retry: txstate.TaskRetry(t.Retry), AtMostOnce: t.AtMostOnce}
@@ -343,7 +352,8 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	return nil
 }
 
-func startTask(tx *ringcore.Tx, e header.Envelope, id, queue string, body []byte) error {
+// startTask takes encoded taskcall.Options, or nil.
+func startTask(tx *ringcore.Tx, e header.Envelope, id, queue string, options, body []byte) error {
 	h := header.Header{Envelope: e, TaskID: []byte(id)}
 	if e.Needed() {
 		if tx.Capability(taskcall.Capability) == 0 {
@@ -361,6 +371,10 @@ func startTask(tx *ringcore.Tx, e header.Envelope, id, queue string, body []byte
 		}
 		h.Marks |= header.Queue
 		h.Queue = []byte(queue)
+	}
+	if options != nil {
+		h.Marks |= header.Options
+		h.Options = options
 	}
 	if h.Marks != 0 {
 		body = h.Wrap(body)

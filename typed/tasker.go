@@ -21,9 +21,9 @@ func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
 		return policyOfMissing(f.header.Envelope), err
 	}
 	if try, isTry := onetry.Parse(f.header.Envelope.Head); isTry {
-		return policyOfTry(f.policy, try), nil
+		return policyOfTry(*f.policyOfCall(), try), nil
 	}
-	return f.policy, nil
+	return *f.policyOfCall(), nil
 }
 
 // TaskPolicies returns the policies of all tasks.
@@ -64,7 +64,7 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 	e := f.header.Envelope
 	wrapped := m.withArounds(f.Method)
 	if try, isTry := onetry.Parse(e.Head); isTry {
-		return wrapped.runTry(ctx, run, try, e, args)
+		return wrapped.runTry(ctx, run, f.policyOfCall(), try, e, args)
 	}
 	return wrapped.task(ctx, run, e, args)
 }
@@ -89,8 +89,9 @@ func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
 	}
 	why := failure.Error()
 	why = strings.ToValidUTF8(why[:min(len(why), maxFailureText)], "\ufffd")
-	outcome := Failure{ID: run.ID, Attempts: run.Attempt, Error: why, Args: args, Canceled: e.Canceled}
+	outcome := Failure{ID: run.ID, Attempts: run.Attempt, Error: why, Args: args, Canceled: e.Canceled && !e.Expired}
 	outcome.MayHaveRun = errors.Is(failure, ErrMayHaveRun)
+	outcome.Expired = errors.Is(failure, ErrExpired)
 	cmd, _ := f.failed(outcome) // else the task is parked
 	return cmd
 }

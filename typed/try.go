@@ -31,6 +31,8 @@ type Try struct {
 	ID      string    `json:"id"`      // as in Task.WithID
 	Attempt int       `json:"attempt"` // run.Attempt, from 1
 	First   time.Time `json:"first"`   // when the first try was started; Retry.For counts from there
+	// Deadline is when Options.Within ends, for this try and all later ones; zero if there is none.
+	Deadline time.Time `json:"deadline,omitzero"`
 
 	// Group and Gap limit the rate of tries. On each node, tries with the same Group start at least Gap apart, even if
 	// many are waiting. A try that would have to wait more than a second for this does not run, and its outcome has
@@ -42,7 +44,8 @@ type Try struct {
 	// out, the try does not run, and Tried.LackedPermit reports true.
 	Patience time.Duration `json:"-"`
 
-	Queue string `json:"-"` // as in Task.Queue
+	Queue   string      `json:"-"` // as in Task.Queue
+	Options TaskOptions `json:"-"` // as in Task.With, and already checked. Set them again before Tried.Next
 }
 
 // Tried is the outcome of a [Try]. Tag, Value and Problem are as in an [Answer]; read Value with [Decode] and an [AnswerCodec].
@@ -87,7 +90,11 @@ func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string
 		return err
 	}
 	e := header.Envelope{Name: []byte(tag), Head: onetry.Head(head, described)}
-	return startTask(tx, e, t.ID, t.Queue, withName(t.Task, args))
+	var options []byte
+	if t.Options.isSet() {
+		options = t.Options.stored(t.Deadline).Encode()
+	}
+	return startTask(tx, e, t.ID, t.Queue, options, withName(t.Task, args))
 }
 
 // Next returns the next try and the pause before it, according to the Retry policy that the task has in m. It
@@ -104,10 +111,7 @@ func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	if !t.Temporary {
 		return nil, 0
 	}
-	var policy taskcall.Policy
-	if f := m.named(task, []byte(next.Task)); f != nil {
-		policy = f.policy
-	}
+	policy := m.PolicyWith(next.Task, next.Options)
 	var failure error = t.Problem
 	if t.RetryAfter != nil {
 		failure = RetryAfter(failure, *t.RetryAfter)
@@ -146,7 +150,7 @@ func (f *Method) space(try onetry.Try, head []byte, now time.Time) (wait time.Du
 	return wait, nil
 }
 
-func (f *Method) runTry(ctx context.Context, run Run, try onetry.Try, e header.Envelope, args []byte) ([]byte, error) {
+func (f *Method) runTry(ctx context.Context, run Run, policy *taskcall.Policy, try onetry.Try, e header.Envelope, args []byte) ([]byte, error) {
 	wait, crowded := f.space(try, e.Head, time.Now().Add(skippedTime(ctx)))
 	if crowded != nil {
 		return crowded, nil
@@ -158,7 +162,7 @@ func (f *Method) runTry(ctx context.Context, run Run, try onetry.Try, e header.E
 		return nil, ctx.Err()
 	}
 	run.Attempt = try.Attempt
-	answer, err := f.runWithTimeout(ctx, run, e, args)
+	answer, err := f.runWithTimeout(ctx, run, policy, e, args)
 	return answer, failureOfTry(err)
 }
 
@@ -171,15 +175,15 @@ func failureOfTry(err error) error {
 	return err
 }
 
-func (f *Method) runWithTimeout(ctx context.Context, run Run, e header.Envelope, args []byte) ([]byte, error) {
-	if f.policy.Timeout == 0 {
+func (f *Method) runWithTimeout(ctx context.Context, run Run, policy *taskcall.Policy, e header.Envelope, args []byte) ([]byte, error) {
+	if policy.Timeout == 0 {
 		return f.task(ctx, run, e, args)
 	}
-	limited, release := context.WithTimeout(ctx, f.policy.Timeout)
+	limited, release := context.WithTimeout(ctx, policy.Timeout)
 	defer release()
 	answer, err := f.task(limited, run, e, args)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = f.policy.CutShort(taskcall.TimedOut(f.policy.Timeout, err))
+		err = policy.CutShort(taskcall.TimedOut(policy.Timeout, err))
 	}
 	return answer, err
 }

@@ -22,6 +22,7 @@ func TestCopyOfATaskWithOtherOptionsWarns(t *testing.T) {
 	}{
 		{declared, ""},
 		{task{Name: "fetch"}, ""},
+		{declared.With(typed.TaskOptions{Timeout: time.Second}), ""},
 		{task{Name: "fetch", Timeout: time.Hour}, ""},
 		{task{Name: "fetch", Timeout: time.Second, Retry: typed.Retry{Tries: 1}}, "Timeout and Retry"},
 		{task{Name: "load", Heartbeat: time.Second}, "Heartbeat"},
@@ -44,7 +45,7 @@ func TestCopyOfATaskWithOtherOptionsWarns(t *testing.T) {
 			status, err := s.Node(0).Admin().Status(t.Context())
 			must(t, err)
 			all := strings.Join(status.Warnings, "\n")
-			named := strings.Contains(all, `"fetch" was started from a copy with another `+c.ignored+",")
+			named := strings.Contains(all, `"fetch" was started from a copy with another `+c.ignored+",") && strings.Contains(all, "the task's With")
 			if c.ignored == "" && all != "" || c.ignored != "" && !(named && strings.Contains(all, "task_option_ignored: 3")) {
 				t.Errorf("with %+v, status says %q", c.copied, all)
 			}

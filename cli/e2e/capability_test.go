@@ -77,7 +77,7 @@ func TestMixedVersions(t *testing.T) {
 
 			restart(newer, map[string]int{"likes.format": 2, "likes.wire": 3})
 			rc.awaitMember("n3", "shows its version", func(m admin.MemberView) bool {
-				return m.Version == "2.0" && fmt.Sprint(m.Capabilities) == "[backup=2 browse=1 call-traces=2 cluster-time=1 deferred=2 delivery=2 end-users=2 exact=1 feed-eras=1 follow=1 json-calls=1 key-view=1 kv-programs=2 leader-calls=1 leader-zones=1 likes.format=1-2 likes.wire=3 log-replacement=1 metadata=1-9 observe=1 pause=1 plan=1 questions=1 restore=2 ringcore.release=10 service-watermarks=1 slowness=1 stream-checks=1 task-control=3 task-limits=2 task-workers=1 worker-timeout=1 workflow-branches=1 workflow-events=1 workflow-executions=1 workflow-labels=1 workflow-rerun=1 workflow-timeout=1]"
+				return m.Version == "2.0" && fmt.Sprint(m.Capabilities) == "[backup=2 browse=1 call-traces=2 cluster-time=1 deferred=2 delivery=2 end-users=2 exact=1 feed-eras=1 follow=1 json-calls=1 key-view=1 kv-programs=2 leader-calls=1 leader-zones=1 likes.format=1-2 likes.wire=3 log-replacement=1 metadata=1-9 observe=1 pause=1 plan=1 questions=1 restore=2 ringcore.release=10 service-watermarks=1 slowness=1 stream-checks=1 task-control=3 task-limits=2 task-options=1 task-workers=1 worker-timeout=1 workflow-branches=1 workflow-events=1 workflow-executions=1 workflow-labels=1 workflow-rerun=1 workflow-timeout=1]"
 			})
 		})
 	}, newer)

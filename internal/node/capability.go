@@ -103,6 +103,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: calltrace.StateVersion},
 		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
+		{Name: taskcall.OptionsCapability, Newest: 1},
 		{Name: permits.Capability, Newest: permits.RecordsVersion},
 		{Name: work.Capability, Newest: 1},
 		{Name: work.TimeoutCapability, Newest: 1},

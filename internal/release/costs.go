@@ -25,6 +25,7 @@ var costs = map[string]string{
 
 	"workflow-executions=1": "requests, Begin and Only fail, a replaced run leaves nothing, and a cancel interrupts one wait despite StopOnCancel",
 	"workflow-branches=1":   "a run is held when it calls workflow.Go",
+	"task-options=1":        "a task with With cannot be started, and a run is held at such a step",
 }
 
 // cost says what a hold that excludes f costs.

@@ -96,4 +96,6 @@ var Features = []Feature{
 		"end, and let runs answer their requests. Expect Begin, Only and requests to fail, and past runs to be unreadable"},
 	{10, "workflow-branches", 1, Stored, "let the runs with branches finish. Release 9 would hold them until the next upgrade"},
 	{10, "workflow-labels", 1, Harmless, "expect Find to fail. Runs keep their labels"},
+	{10, "task-options", 1, Stored, "let the tasks that were started with With finish, and the runs that have such a batch. " +
+		"Retry or drop the parked tasks"},
 }

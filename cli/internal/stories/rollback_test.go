@@ -95,7 +95,7 @@ func TestRollbackCheckFollowsTheStoredRuns(t *testing.T) {
 		s.ok("call naps nap journaled")
 		s.restartWithHolds(map[string]int{
 			"workflow-journal": 0, "workflow-packed": 0, "metadata": 7, "service-watermarks": 0, "task-workers": 0, "worker-timeout": 0, "workflow-timeout": 0,
-			"task-limits": 1, "workflow-executions": 0, "workflow-branches": 0,
+			"task-limits": 1, "workflow-executions": 0, "workflow-branches": 0, "task-options": 0,
 		})
 		s.ok("call naps nap held")
 		s.exits(base.ExitRefused, check, "workflow-packed: release 4 cannot handle 1 of", "workflow-journal: release 4 cannot handle 1 of")
@@ -118,7 +118,7 @@ func TestRollbackCheckCountsTheRunsWithADeadline(t *testing.T) {
 	const check = "cluster rollback-check --to 8"
 	napStory(t, 1, func(_ *testing.T, s *site) {
 		s.ok("call naps nap plain")
-		s.ok(check, "is possible", "--hold task-workers=0,workflow-timeout=0,worker-timeout=0,task-limits=1,workflow-executions=0,workflow-branches=0", "SendOrStart")
+		s.ok(check, "is possible", "--hold task-workers=0,workflow-timeout=0,worker-timeout=0,task-limits=1,workflow-executions=0,workflow-branches=0,task-options=0", "SendOrStart")
 		s.ok("call naps timed timed")
 		s.exits(base.ExitRefused, check, "workflow-timeout: release 8 cannot handle 1 of")
 		s.ok("cluster rollback-check --to 9", "a rollback to release 9 is possible")

@@ -54,6 +54,9 @@ func (c *Cluster) countCalls(ctx context.Context, service string, workflows []st
 			if call.HasWorkerTimeout() {
 				counts[work.TimeoutCapability]++
 			}
+			if header.OptionsOf(call.Body) != nil {
+				counts[taskcall.OptionsCapability]++
+			}
 			if shown := c.DescribeCall(service, call); runcalls.NeedsExecutions(shown.Method) && slices.Contains(workflows, shown.Service) {
 				counts[runcalls.ExecutionsCapability]++
 			}

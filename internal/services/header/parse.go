@@ -54,6 +54,8 @@ func (h Header) with(mark Marks, b []byte) (_ Header, rest []byte, ok bool) {
 		h.Envelope, rest, ok = cutEnvelope(b)
 	case Queue:
 		h.Queue, rest, ok = wire.CutBytes(b)
+	case Options:
+		h.Options, rest, ok = wire.CutBytes(b)
 	case Question:
 		h.Asker, rest, ok = cutAsker(b)
 	case Once:
@@ -88,13 +90,26 @@ func QueueOf(body []byte) string {
 	return string(h.Queue)
 }
 
+// OptionsOf returns the Options that Parse finds in the body of a task, without the cost of a whole Header; nil if it has none.
+func OptionsOf(body []byte) []byte {
+	if marker := markerOf(Task); hasMarker(body, marker) {
+		_, body, _ = cutEnvelope(body[len(marker):])
+	}
+	if !mayBeMarked(body) {
+		return nil
+	}
+	h, _ := Parse(body, Queue|Options)
+	return h.Options
+}
+
 func cutEnvelope(b []byte) (_ Envelope, rest []byte, ok bool) {
 	if len(b) == 0 {
 		return Envelope{}, nil, false
 	}
 	name, rest, hasName := wire.CutBytes(b[1:])
 	head, rest, hasHead := wire.CutBytes(rest)
-	return Envelope{Canceled: b[0] == 1, Name: name, Head: head}, rest, hasName && hasHead
+	expired := b[0] == stopExpired
+	return Envelope{Canceled: b[0] == stopCanceled || expired, Expired: expired, Name: name, Head: head}, rest, hasName && hasHead
 }
 
 func cutAsker(b []byte) (_ Asker, rest []byte, ok bool) {
@@ -134,7 +149,7 @@ func UserOf(body []byte) []byte {
 // It is for code that shows or checks calls.
 func Method(body []byte) (name, args []byte, ok bool) {
 	if mayBeMarked(body) {
-		_, body = Parse(body, Leader|EndUser|Task|Queue|Question|Once|JSON)
+		_, body = Parse(body, Leader|EndUser|OfTask|Question|Once|JSON)
 	}
 	return wire.CutBytes(body)
 }

@@ -45,15 +45,13 @@ func (h *Header) appendFields(b []byte, mark Marks) []byte {
 	case TaskID:
 		b = wire.AppendBytes(b, h.TaskID)
 	case Task:
-		var canceled byte
-		if h.Envelope.Canceled {
-			canceled = 1
-		}
-		b = append(b, canceled)
+		b = append(b, h.Envelope.stop())
 		b = wire.AppendBytes(b, h.Envelope.Name)
 		b = wire.AppendBytes(b, h.Envelope.Head)
 	case Queue:
 		b = wire.AppendBytes(b, h.Queue)
+	case Options:
+		b = wire.AppendBytes(b, h.Options)
 	case Question:
 		b = binary.BigEndian.AppendUint32(b, h.Asker.Service)
 		b = wire.AppendBytes(b, h.Asker.Bucket)

@@ -33,5 +33,5 @@ func (p *Policy) WarningOfCopy(started txstate.TaskOptions) string {
 		return ""
 	}
 	return fmt.Sprintf("the task %q was started from a copy with another %s, which has no effect: a task runs as the service lists it. "+
-		"Declare a second task with another Name, and give By the same function", p.Name, strings.Join(ignored, " and "))
+		"Pass a Timeout, Heartbeat or Retry to the task's With. For other fields, declare a second task with another Name", p.Name, strings.Join(ignored, " and "))
 }

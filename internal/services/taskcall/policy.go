@@ -35,8 +35,8 @@ const Forever time.Duration = 1 << 62
 // MinWorkerTimeout is also the default.
 const MinWorkerTimeout = 30 * time.Second
 
-// Policy is how the tasks of one declaration run. It is not stored, so a new one also holds for those that wait. The
-// zero value is the default.
+// Policy is how the tasks of one declaration run. It is not stored, so a new one also holds for those that wait, but for
+// the Options of their calls. The zero value is the default.
 type Policy struct {
 	Name    string
 	Timeout time.Duration

@@ -44,7 +44,7 @@ type Run struct {
 type Prepared struct {
 	Args    Value
 	Attempt int           // of a batch's try; 0 if the task's record counts the tries
-	Timeout time.Duration // as declared
+	Timeout time.Duration // of the task's Policy
 	Spaced  bool          // it needs Remote.Space
 }
 

@@ -47,7 +47,7 @@ type Function struct {
 var ErrPermanent = errors.New("permanent failure")
 
 // TaskOptions are the fields that an author may be tempted to change for one call, in a copy of a task's declaration. That
-// has no effect: a stored task has only its name, and runs with the policy of the declaration that the service lists.
+// has no effect: a stored task runs with the declaration that the service lists, and with what was passed to its With.
 type TaskOptions struct {
 	Timeout, Heartbeat time.Duration
 	WorkerTimeout      time.Duration

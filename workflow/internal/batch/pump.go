@@ -80,6 +80,7 @@ func (pump Pump) entryAfter(b *record.Batch, item int, running runningTry, tried
 		return pump.takeResult(b, tried.Value)
 	}
 	now := pump.Tx.Now()
+	tried.Try.Options = b.Options
 	next, pause := tried.Next(pump.Methods, now)
 	undecided := next != nil || errors.Is(tried.Problem, typed.ErrCanceled)
 	if b.Step.Progress == record.StepCanceling && undecided {
@@ -115,14 +116,9 @@ func (pump Pump) entryAfter(b *record.Batch, item int, running runningTry, tried
 	return record.Entry{State: record.ItemPending}
 }
 
-// policy returns that of the batch's task; the zero value if this release lacks the task.
+// policy returns that of the batch's task, with the batch's options.
 func (pump Pump) policy(b *record.Batch) taskcall.Policy {
-	for _, policy := range pump.Methods.TaskPolicies() {
-		if pump.Methods.Same(b.Step.Name, policy.Name) {
-			return policy
-		}
-	}
-	return taskcall.Policy{}
+	return pump.Methods.PolicyWith(b.Step.Name, b.Options)
 }
 
 func (pump Pump) takeResult(b *record.Batch, value []byte) record.Entry {
@@ -159,13 +155,14 @@ func (pump Pump) Advance(b *record.Batch) {
 	case p.Waking > wakeAfterRollback:
 		again = pump.bringForward(b)
 	default:
+		pump.expireWaiting(b)
 		again = pump.startTries(b)
 	}
 	if again == noTime && p.Running == 0 {
 		pump.Tx.Cancel(pump.Header.Tag(b.Step))
 		pump.endBatch(b)
 	}
-	switch again := min(again, pump.reportOutage(b)); {
+	switch again := min(again, pump.nextExpiry(b), pump.reportOutage(b)); {
 	case again == noTime: // it has ended, or the next outcome moves it on
 	case p.Timer == 0, again < p.Timer:
 		p.Timer = again
@@ -225,9 +222,13 @@ func (pump Pump) startWaiting(b *record.Batch, now int64) {
 	}
 }
 
-// resume starts a try that has waited, unless its Retry.For has ended while it waited for its Limit. One that is late for
-// another reason, such as an outage, may still take a free permit.
+// resume starts a try that has waited, unless its Within has ended, or its Retry.For has while it waited for its Limit. One
+// that is late for another reason, such as an outage, may still take a free permit.
 func (pump Pump) resume(b *record.Batch, item int, try *waitingTry, now int64) {
+	if try.deadlineMicros() <= now {
+		pump.expire(b, item, try)
+		return
+	}
 	gs := groups{pump, b}
 	if try.wasTurnedAway() && gs.deadline(try) <= now {
 		pump.failWaiting(b, item, try, taskcall.OutOfTime(cmp.Or(try.Error, b.Pass.LastError)))
@@ -271,6 +272,8 @@ func (pump Pump) startTry(b *record.Batch, item int, try *waitingTry, now int64)
 	}
 	try.Patience = groups{pump, b}.patienceOf(try)
 	try.Queue = b.Queue
+	try.Options = b.Options
+	try.startWithin(b, now)
 	if b.Gap > 0 {
 		try.Group = pump.Header.Tag(b.Step)
 		try.Gap = b.Gap
@@ -319,6 +322,7 @@ func (pump Pump) cancelTries(b *record.Batch) (again int64) {
 		p.Waiting = 0
 		p.Untried = 0
 	}
+	pump.forgetDeadlines(b)
 	for item, e := range b.EntriesFrom(pump.Tx, p.Swept) {
 		if e.State != record.ItemRunning {
 			continue

@@ -38,6 +38,7 @@ func (try *waitingTry) queue() int {
 func (pump Pump) putWaiting(b *record.Batch, due int64, item int, try *waitingTry) {
 	p := &b.Pass
 	pump.Store.Values().Put(b.Key(record.WaitingSection, due, int64(item)), record.MustEncode(try))
+	pump.noteDeadline(b, due, item, try)
 	if p.Waiting == 0 || due < p.FirstDue {
 		p.FirstDue = due
 	}
@@ -57,6 +58,7 @@ func (pump Pump) takeWaiting(b *record.Batch, due int64, item int) (_ *waitingTr
 	}
 	pump.Tx.Fail(json.Unmarshal(stored, try))
 	pump.Store.Values().Delete(key)
+	pump.forgetDeadline(b, item, try)
 	b.Pass.Waiting--
 	if try.Untried {
 		b.Pass.Untried = max(b.Pass.Untried-1, 0) // release 6 drops the count

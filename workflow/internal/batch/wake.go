@@ -2,6 +2,7 @@ package batch
 
 import (
 	"bytes"
+	"encoding/json"
 
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
@@ -45,7 +46,13 @@ func (pump Pump) bringForward(b *record.Batch) (again int64) {
 	}
 	for i, key := range keys {
 		values.Delete(key)
-		values.Put(b.Key(record.WaitingSection, now, record.NumberAt(key, 1)), tries[i])
+		item := record.NumberAt(key, 1)
+		values.Put(b.Key(record.WaitingSection, now, item), tries[i])
+		if b.Options.Within > 0 {
+			var try waitingTry
+			pump.Tx.Fail(json.Unmarshal(tries[i], &try))
+			pump.noteDeadline(b, now, int(item), &try)
+		}
 	}
 	p.FirstDue = min(p.FirstDue, now)
 	return now

@@ -23,15 +23,17 @@ import (
 //	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON; of a running try, up to two u64: its start and group, and u8 1 for a first try
 //	'q' four u64            group, queue, due and item of a waiting try that is queued; no value
 //	'w' due u64, item u64   the typed.Try that waits for that time and the last error, as JSON
+//	'y' time u64, item u64  the due u64 of a waiting try whose Within ends at that time
 const (
-	recordSection  = 'b'
-	digestSection  = 'd'
-	equalsSection  = 'e'
-	itemSection    = 'i'
-	entrySection   = 'o'
-	GroupSection   = 'g'
-	QueueSection   = 'q'
-	WaitingSection = 'w'
+	recordSection   = 'b'
+	digestSection   = 'd'
+	equalsSection   = 'e'
+	itemSection     = 'i'
+	entrySection    = 'o'
+	GroupSection    = 'g'
+	QueueSection    = 'q'
+	WaitingSection  = 'w'
+	DeadlineSection = 'y'
 )
 
 // How items are stored.
@@ -47,6 +49,8 @@ type BatchRecord struct {
 	AtOnce int           `json:"at_once"`
 	Gap    time.Duration `json:"gap,omitzero"`    // between two starts
 	Queue  string        `json:"queue,omitempty"` // of the workers that run its tries
+
+	Options typed.TaskOptions `json:"options,omitzero"` // of each item
 
 	IDsByValue bool `json:"ids_by_value,omitzero"` // else they follow from the index, as in the first batches that were stored
 
@@ -66,7 +70,8 @@ type BatchRecord struct {
 
 // Pass is one way through the items. A retry of the run begins another. Times count microseconds since 1970.
 type Pass struct {
-	Repeats  bool  `json:"repeats,omitzero"` // it is not the first
+	Repeats  bool  `json:"repeats,omitzero"`  // it is not the first
+	Rejected bool  `json:"rejected,omitzero"` // its options or its queue were bad, so it has started nothing
 	Launched bool  `json:"launched,omitzero"`
 	Next     int   `json:"next"`  // the first item that it has not come to
 	Chunk    int64 `json:"chunk"` // the first item of the latest chunk that it has read
@@ -81,6 +86,8 @@ type Pass struct {
 	NewFirst    int    `json:"new_first,omitzero"`    // how many more new items start before the waiting tries
 	FailingFrom int64  `json:"failing_from,omitzero"` // the first unexpected failure or RetryAfter since the last success
 	LastError   string `json:"last_error,omitempty"`
+
+	FirstDeadline int64 `json:"first_deadline,omitzero"` // the Within of no waiting try ends earlier; 0 if none has one
 
 	NewFor time.Duration `json:"new_for,omitzero"` // like NewFirst, as the time for which they hold places
 

@@ -65,6 +65,10 @@ func (n onNode) execute(t *taskTry) (_ ending, ok bool) {
 			return ending{how: notStarted}, true
 		}
 	}
+	if t.missesDeadline() {
+		t.releasePermit(nil)
+		return ending{how: tooLate}, true
+	}
 	return n.call(t), true
 }
 

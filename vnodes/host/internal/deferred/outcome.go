@@ -31,6 +31,7 @@ const (
 	// The function has not run.
 	notStarted    how = iota + 1 // the task is cancelled, or the try has lost its permit, its claim or its poll
 	overdue                      // the task has got no permit by its deadline
+	tooLate                      // the task's Within has ended, and its expiry has yet to run
 	crowded                      // too many tries of its batch wait to begin; then returns it to the batch
 	startedBefore                // the task runs at most once, and an earlier try was interrupted
 
@@ -47,7 +48,7 @@ func (h how) hasRun() bool { return h >= returned }
 type decision struct {
 	outcome tasks.Outcome // without its Task. It is stored unless the duty replaces it
 	duty    duty
-	failure error // for the task's Else (its failure handler), if the duty is fails
+	failure error // for the task's Else (its failure handler), if the duty is fails or expires
 }
 
 // duty says what the try has to do before an outcome is stored.
@@ -58,6 +59,7 @@ const (
 	retries             // another try follows a failure
 	fails               // the task gets no further try: its Else takes the failure, or it is parked
 	cancels             // the task is cancelled: its Else takes that, or it is dropped
+	expires             // the task's Within has ended: its Else takes that, or it is parked
 )
 
 // rules is all that decides the outcome of a try, besides its ending and the time.
@@ -73,12 +75,18 @@ func (t *taskTry) rules() rules { return rules{&t.call, &t.policy} }
 //
 // There is one rule for a cancel: a success counts all the same, and no failure does. If the try has found its task cancelled,
 // the task's Else runs. If the cancel has come later, it has moved the task's record, so the interruption is not stored, and
-// the next try finds the task cancelled.
+// the next try finds the task cancelled. The end of a task's Within is such a cancel.
 func (r rules) decide(e *ending, now func() time.Time) decision {
 	switch {
 	case e.how.hasRun() && e.err == nil:
 		return decision{outcome: tasks.Outcome{Succeeded: true, Then: e.then}}
-	case r.task.Envelope().Canceled:
+	case e.how == tooLate:
+		return r.expiry()
+	}
+	switch envelope := r.task.Envelope(); {
+	case envelope.Expired:
+		return r.expiry()
+	case envelope.Canceled:
 		return decision{duty: cancels}
 	}
 	switch e.how {
@@ -112,6 +120,16 @@ func interruption() tasks.Outcome {
 
 func failure(why error) decision {
 	return decision{outcome: tasks.Outcome{Err: vnodes.Permanent(why)}, duty: fails, failure: why}
+}
+
+func (r rules) expiry() decision {
+	d := failure(taskcall.Expired(r.task.Options().Within, r.task.Error))
+	if r.policy.AtMostOnce && r.task.WasInterrupted() {
+		d = failure(vnodes.Permanent(r.policy.CutShort(d.failure)))
+		d.outcome.Interrupted = true
+	}
+	d.duty = expires
+	return d
 }
 
 func (r rules) whyOverdue() error {
@@ -168,6 +186,8 @@ func (t *taskTry) carryOut(d *decision, h how) (o tasks.Outcome) {
 		o = t.fail(d)
 	case d.duty == cancels:
 		o = t.takeCancel()
+	case d.duty == expires:
+		o = t.takeExpiry(d)
 	case d.duty == retries:
 		t.retried.Store(true)
 		o = d.outcome
@@ -208,6 +228,18 @@ func (t *taskTry) fail(d *decision) tasks.Outcome {
 			return *late
 		}
 	}
+	return t.passOn(d)
+}
+
+func (t *taskTry) takeExpiry(d *decision) tasks.Outcome {
+	if success := t.awaitStragglers(stragglerPatience); success != nil {
+		return *success
+	}
+	return t.passOn(d)
+}
+
+// passOn gives the failure to the task's Else, or parks a task that has none.
+func (t *taskTry) passOn(d *decision) tasks.Outcome {
 	if cmd, _ := t.otherwise(d.failure); cmd != nil {
 		return tasks.Outcome{Then: cmd}
 	}

@@ -17,7 +17,7 @@ import (
 
 // words describes a decision, without its errors and pauses.
 func words(d *decision) string {
-	all := []string{[...]string{stands: "stands", retries: "retries", fails: "fails", cancels: "cancels"}[d.duty]}
+	all := []string{[...]string{stands: "stands", retries: "retries", fails: "fails", cancels: "cancels", expires: "expires"}[d.duty]}
 	add := func(holds bool, word string) {
 		if holds {
 			all = append(all, word)
@@ -32,6 +32,7 @@ func words(d *decision) string {
 	add(o.Interrupted, "interrupted")
 	add(errors.Is(d.failure, taskcall.ErrMayHaveRun), "may-have-run")
 	add(errors.Is(d.failure, taskcall.ErrNoPermit), "no-permit")
+	add(errors.Is(d.failure, taskcall.ErrExpired), "expired")
 	return strings.Join(all, " ")
 }
 
@@ -47,6 +48,7 @@ func TestDecide(t *testing.T) {
 		lastTry  = task(header.Envelope{}, 9, 0)
 		asked    = task(header.Envelope{Head: []byte("head")}, 0, 0)
 		canceled = task(header.Envelope{Canceled: true}, 0, 0)
+		expired  = task(header.Envelope{Canceled: true, Expired: true}, 0, 0)
 
 		usual   = &taskcall.Policy{}
 		timed   = &taskcall.Policy{RetriesAtLimit: true}
@@ -85,6 +87,11 @@ func TestDecide(t *testing.T) {
 		{lastTry, usual, ending{how: returned, err: vnodes.Permanent(down), interrupted: true}, "stands free interrupted"},
 		{canceled, usual, ending{how: returned, err: vnodes.Permanent(down), interrupted: true}, "cancels"},
 		{canceled, once, ending{how: notStarted}, "cancels"},
+
+		{expired, usual, ending{how: returned, then: result, interrupted: true}, "stands succeeded then"},
+		{expired, forever, ending{how: returned, err: down, interrupted: true}, "expires parks expired"},
+		{expired, once, ending{how: notStarted}, "expires parks expired"},
+		{fresh, forever, ending{how: tooLate}, "expires parks expired"},
 
 		{fresh, usual, ending{how: hung, err: down}, "fails parks"},
 		{fresh, timed, ending{how: hung, err: down, interrupted: true}, "retries counted"},

@@ -14,8 +14,8 @@ import (
 )
 
 // A sequel is a try that a step claims for the worker whose outcome it stores: see package exchange. The step has picked its
-// task like any other, so it obeys pauses, drains, ranks and AtOnce. Tasks with a Limit or a pace wait for a poll instead,
-// since they must begin at a certain time.
+// task like any other, so it obeys pauses, drains, ranks and AtOnce. Tasks with a Limit, a pace or a deadline wait for a poll
+// instead, since they must begin at or by a certain time.
 
 // sequels is a step's part in that. A step that has failed may be committed all the same, or may still be running. So the runner
 // closes the list before it reads it, and removes the claims of a failed step again.
@@ -82,6 +82,9 @@ func (r *runner) mayBeSequel(c *calls.Call) (policy taskcall.Policy, _ bool) {
 	class := tasks.ClassOf(c, &policy)
 	declarer, declares := r.v.Service.Proto.(taskcall.RemoteDeclarer)
 	if !declares || !class.Remote || class.Scope == tasks.Cluster || c.Claim.Token != 0 || c.LostTry != 0 {
+		return policy, false
+	}
+	if _, has := c.Deadline(); has {
 		return policy, false
 	}
 	prepared, err := declarer.Remotely().Prepare(c.Body)

@@ -210,6 +210,9 @@ func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
 	if !ok || t.ctx.Err() != nil {
 		return ending{how: notStarted}, false
 	}
+	if t.missesDeadline() {
+		return ending{how: tooLate}, false
+	}
 	t.Try = t.r.v.BeginTry(&t.call)
 	if !s.link.HandOver(s.describeFor(t, &claimed), s.prepared.Args, s.timeout) {
 		t.End(errUndelivered)

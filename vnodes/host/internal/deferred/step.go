@@ -93,6 +93,9 @@ func (s *step) do(store calls.Store, r calls.Leader) error {
 		if c.Kind == calls.Task {
 			return tasks.Wake(store, c)
 		}
+		if key, isExpiry := c.ExpiringKey(); isExpiry {
+			return tasks.Expire(store, key)
+		}
 		if len(c.From) > 0 {
 			return messages.RunOfPair(store, r, c)
 		}

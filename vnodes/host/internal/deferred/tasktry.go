@@ -44,7 +44,7 @@ type taskTry struct {
 	class   tasks.Class
 	permit  *permits.Permit // nil unless the task has a Limit
 	group   string          // the group of the Limit for which permit was granted
-	overdue bool            // the task has got no permit by its deadline, so the try fails without running it
+	overdue bool            // the task has got no permit by its deadline, or its Within has ended, so the try fails without running it
 
 	executor executor // set before the try starts
 
@@ -151,6 +151,14 @@ func (t *taskTry) needsWorker() bool { return t.class.Remote && !t.overdue || t.
 func (t *taskTry) token() uint64 { return t.executor.token(t) }
 
 func (t *taskTry) counts(store calls.Store) bool { return t.executor.counts(t, store) }
+
+// missesDeadline is called just before the function would start, since the task's expiry may run late. It reports whether the
+// task's Within has ended, and then makes the try overdue.
+func (t *taskTry) missesDeadline() bool {
+	deadline, has := t.call.Deadline()
+	t.overdue = has && !t.r.Now().Before(deadline)
+	return t.overdue
+}
 
 // hasRunFor reports whether the function has started, at least d ago.
 func (t *taskTry) hasRunFor(d time.Duration) bool {

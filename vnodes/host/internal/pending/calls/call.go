@@ -24,7 +24,7 @@ const (
 	Message
 	Task
 	Result // the command that takes a task's result or failure
-	Chore  // the toolkit's own upkeep of a map, or of messages that wait, or a Mark; neither counted nor listed
+	Chore  // the toolkit's own upkeep of a map, or of messages that wait, a task's expiry, or a Mark; neither counted nor listed
 )
 
 var kindNames = map[Kind]string{Timer: "timer", Message: "message", Task: "task", Result: "result", Chore: "chore"}

@@ -96,6 +96,7 @@ func (store Store) Put(c *Call) (err error) {
 		store.PutRecord(c.catalogKey(), nil)
 	}
 	store.nameTask(c)
+	store.setExpiry(c)
 	store.noteLostTry(c)
 	if c.hasNote() {
 		store.putNote(c.Owner, c.ID, c.note())
@@ -129,6 +130,7 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 		store.save(s)
 	}
 	store.unnameTask(&c)
+	store.deleteExpiry(&c)
 	store.forgetLostTry(&c)
 	if c.hasNote() {
 		store.deleteNote(c.Owner, c.ID)

@@ -8,7 +8,8 @@ import (
 )
 
 // A task with a name has a record among the names of its owner's timers, with its address. A cancel frees the name for
-// the next task. The record is then under the task's ID, where the outcome of a try that was running looks for it.
+// the next task. The record is then under the task's ID, where the outcome of a try that was running looks for it. A
+// task that has expired has both records, since it may be parked, and must then still be cancelled by its name.
 const (
 	taskName     = hidden.Prefix + string(hidden.TagTask)
 	canceledName = hidden.Prefix + "x"
@@ -22,15 +23,16 @@ func (c *Call) Envelope() header.Envelope {
 	return header.EnvelopeOf(c.Body)
 }
 
-// taskNameKey is the key of the record that names c; nil unless c is a task with a name.
-func (c *Call) taskNameKey() []byte {
-	switch e := c.Envelope(); {
-	case e.Canceled:
-		return c.canceledKey()
-	case e.Named():
-		return taskNameKey(c.Owner, e.Name)
+// taskNameKeys returns the keys of the records that name the task c. Each is nil if it has no such record.
+func (c *Call) taskNameKeys() (byName, byID []byte) {
+	e := c.Envelope()
+	if e.Named() && (e.Expired || !e.Canceled) {
+		byName = taskNameKey(c.Owner, e.Name)
 	}
-	return nil
+	if e.Canceled {
+		byID = c.canceledKey()
+	}
+	return byName, byID
 }
 
 func taskNameKey[T string | []byte](o hidden.Owner, name T) []byte {
@@ -43,18 +45,21 @@ func (c *Call) canceledKey() []byte {
 }
 
 func (store Store) nameTask(c *Call) {
-	if key := c.taskNameKey(); key != nil {
-		store.PutRecord(key, c.address())
+	byName, byID := c.taskNameKeys()
+	if byName != nil {
+		store.PutRecord(byName, c.address())
+	}
+	if byID != nil {
+		store.PutRecord(byID, c.address())
 	}
 }
 
 func (store Store) unnameTask(c *Call) {
-	key := c.taskNameKey()
-	if key == nil {
-		return
-	}
-	if bytes.Equal(store.Peek(key), c.address()) { // a restore may have brought another of that name
-		store.DeleteRecord(key)
+	byName, byID := c.taskNameKeys()
+	for _, key := range [...][]byte{byName, byID} {
+		if key != nil && bytes.Equal(store.Peek(key), c.address()) { // a restore may have brought another of that name
+			store.DeleteRecord(key)
+		}
 	}
 }
 
@@ -98,7 +103,7 @@ func (store Store) takeNamedTask(o hidden.Owner, nameKey []byte) (Call, bool, er
 	// An older version has moved or dropped the task, and left its name.
 	store.Tx.Delete(nameKey)
 	err := eachHere(store.Scan, func(c *Call) {
-		if bytes.Equal(c.taskNameKey(), nameKey) {
+		if byName, byID := c.taskNameKeys(); bytes.Equal(byName, nameKey) || bytes.Equal(byID, nameKey) {
 			key = c.RecordKey()
 		}
 	})

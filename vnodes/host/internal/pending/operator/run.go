@@ -141,6 +141,7 @@ func unpark(store calls.Store, key []byte) error {
 	if strings.HasPrefix(c.Error, byOperator) {
 		c.Error = ""
 	}
+	tasks.Renew(store, &c)
 	c.Lane = c.Home()
 	c.Tries = 0
 	return store.Put(&c)

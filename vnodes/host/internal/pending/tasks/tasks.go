@@ -37,8 +37,15 @@ func Cancel(store calls.Store, o hidden.Owner, name string) error {
 	if !there || err != nil {
 		return err
 	}
+	return putCanceled(store, &c, false)
+}
+
+// putCanceled stores a task that was taken as cancelled and due. expired says that the end of its Within is the reason.
+func putCanceled(store calls.Store, c *calls.Call, expired bool) error {
 	h, task := header.Parse(c.Body, header.Task)
+	h.Marks |= header.Task
 	h.Envelope.Canceled = true
+	h.Envelope.Expired = expired
 	c.Body = h.Wrap(task)
 	due := hidden.Time(store.Tx.Now())
 	if due == c.Time { // the record's key must change, since that fences a try
@@ -46,12 +53,12 @@ func Cancel(store calls.Store, o hidden.Owner, name string) error {
 	}
 	c.Lane = hidden.Tasks
 	c.Time = due
-	before := c
-	if err := store.Put(&c); err != nil || !before.Claim.OnWorker() {
+	before := *c
+	if err := store.Put(c); err != nil || !before.Claim.OnWorker() {
 		return err
 	}
 	// Without the claim, the next leader could not know that the function may still run.
-	_, err = store.ClaimWithin(c.RecordKey(), before.Claim.Token, before.WorkerTimeout, before.Permit)
+	_, err := store.ClaimWithin(c.RecordKey(), before.Claim.Token, before.WorkerTimeout, before.Permit)
 	return err
 }
 
