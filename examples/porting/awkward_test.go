@@ -66,7 +66,7 @@ func wantState[A, R any](t *testing.T, on typed.Caller, f workflow.Workflow[A, R
 	return status
 }
 
-// The task copySample has one try, and runs again all the same.
+// The sample, which has options of its own, runs again like any other task.
 func TestListingsOutlastAPowerCutDuringTheirTasks(t *testing.T) {
 	system := new(slowSystem)
 	simulate(t, system.rows, func(t *testing.T, c *ringcoretest.Cluster, _ typed.Caller) {
@@ -89,7 +89,7 @@ func TestListingsOutlastAPowerCutDuringTheirTasks(t *testing.T) {
 		wantState(t, on, refresh, "fresh", workflow.Completed)
 		wantState(t, on, backUp, "nightly", workflow.Completed)
 		wantState(t, on, poll, "poll", workflow.Running)
-		if steps := wantState(t, on, migrate, "move", workflow.Completed).Steps; steps[3].Name != copySample.Name || steps[3].Error != "" {
+		if steps := wantState(t, on, migrate, "move", workflow.Completed).Steps; steps[3].Name != copyRows.Name || steps[3].Error != "" {
 			t.Errorf("the sample's step is %+v", steps[3])
 		}
 		tenant, err := request.Do(ctx, on, "acme", "j")

@@ -23,10 +23,9 @@ func services(rows copier) []ringcore.Service {
 	return []ringcore.Service{
 		workflow.Service("sync",
 			copyTable.By(onCopyTable), copyRows.By(rows),
-			copySample.By(rows),
 			copyAll.By(onCopyAll),
 			migrate.By(onMigrate), approved, sampling,
-			onboard.By(onOnboard), progress.By(typed.Read(onProgress)), byPhase.By(phaseOf),
+			onboard.By(onOnboard), progress.By(typed.Read(onProgress)),
 			refresh.By(onCopyTable),
 			poll.By(onPoll),
 			backUp.By(onBackUp), copyEach(rows),

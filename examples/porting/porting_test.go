@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
 )
 
 // nameLength is a system in which a table has a row for each letter of its name.
@@ -68,18 +69,19 @@ func TestMigrationNeedsAnApprovalInTime(t *testing.T) {
 	})
 }
 
-func TestRunIsFoundByItsPhase(t *testing.T) {
+func TestRunIsFoundByItsLabelAndShowsItsPhase(t *testing.T) {
 	simulate(t, nameLength, func(t *testing.T, _ *ringcoretest.Cluster, on typed.Caller) {
-		const virtualPause = 10 * time.Second // unlike Skip, this lets the new index be filled
 		ctx := t.Context()
 		must(t, onboard.Start(ctx, on, "acme", "orders"))
-		time.Sleep(virtualPause)
+		must(t, onboard.Start(ctx, on, "other", "users"))
+		_, err := onboard.Result(ctx, on, "acme")
+		must(t, err)
 		p, err := progress.Do(ctx, on, "acme", none{})
 		must(t, err)
-		page, err := byPhase.Page(ctx, on, "ready", typed.Paging{})
+		runs, err := workflow.Find("sync").All(ctx, on, workflow.Search{Labels: map[string]string{"table": "orders"}})
 		must(t, err)
-		if p.Phase != "ready" || len(page.Items) != 1 || page.Items[0].Key != "acme" {
-			t.Errorf("the run is %q, and the index lists %v", p.Phase, page.Items)
+		if p.Phase != "ready" || len(runs) != 1 || runs[0].Key != "acme" {
+			t.Errorf("the run is %q, and the search finds %v", p.Phase, runs)
 		}
 	})
 }

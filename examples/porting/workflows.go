@@ -17,8 +17,6 @@ func onCopyTable(w *workflow.Run, table string) (int, error) {
 	return workflow.Do(w, copyRows, table).Wait()
 }
 
-var copySample = typed.Task[string, int]{Service: "sync", Name: "copy-sample", Timeout: 10 * time.Second, Retry: typed.Retry{Tries: 1}}
-
 var copyAll = workflow.Workflow[[]string, int]{Service: "sync", Name: "copy-all", StopOnCancel: true}
 
 func onCopyAll(w *workflow.Run, tables []string) (int, error) {
@@ -55,7 +53,8 @@ func onMigrate(w *workflow.Run, table string) (int, error) {
 		return 0, errNotApproved
 	}
 	if w.Has(sampling) {
-		if err := workflow.Do(w, copySample, table).Err(); err != nil {
+		sample := copyRows.With(typed.TaskOptions{Timeout: 10 * time.Second, Within: 5 * time.Minute})
+		if err := workflow.Do(w, sample, table).Err(); err != nil {
 			return 0, err
 		}
 	}
@@ -68,6 +67,7 @@ type Progress struct{ Phase string }
 var onboard = workflow.Workflow[string, none]{Service: "sync", Name: "onboard", StopOnCancel: true}
 
 func onOnboard(w *workflow.Run, table string) (none, error) {
+	w.Label("table", table)
 	if err := setPhase(w, "copying"); err != nil {
 		return none{}, err
 	}
@@ -77,10 +77,7 @@ func onOnboard(w *workflow.Run, table string) (none, error) {
 	return none{}, setPhase(w, "ready")
 }
 
-var (
-	progress = typed.Query[none, Progress]{Service: "sync", Name: "progress"}
-	byPhase  = typed.Index[Progress]{Service: "sync", Name: "by-phase"}
-)
+var progress = typed.Query[none, Progress]{Service: "sync", Name: "progress"}
 
 func setPhase(w *workflow.Run, phase string) error {
 	_, err := workflow.Update(w, phase, func(p *Progress) (none, error) {
@@ -91,5 +88,3 @@ func setPhase(w *workflow.Run, phase string) error {
 }
 
 func onProgress(_ *ringcore.Tx, p Progress, _ none) (Progress, error) { return p, nil }
-
-func phaseOf(p Progress) []typed.Term { return []typed.Term{{Text: p.Phase}} }
