@@ -69,6 +69,7 @@ const (
 	opFinished                   // three tasks at once, in the order of their ends
 	opStopChild                  // cancels a child with StopOnCancel that ignores all errors
 	opBranches                   // a pool of N-1 branches that share a sum, beside one that is undone
+	opOptions                    // a step or a batch with options: bad ones, a Timeout, or a Within that ends
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled
@@ -234,7 +235,7 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		w.Undo(func() error { return workflow.Call(w, note, ledger, -op.N).Err() })
 		return workflow.Call(w, note, ledger, op.N).Wait()
 	case opTask:
-		return op.readDoubled(w, workflow.Do(w, double, op.stamp(op.N)))
+		return op.readDoubled(w, workflow.Do(w, op.drawnDouble(), op.stamp(op.N)))
 	case opFanOut:
 		first, second, third := workflow.Do(w, double, op.stamp(op.N)), workflow.Do(w, double, 1), workflow.Do(w, double, 3)
 		if err := errors.Join(third.Err(), second.Err()); err != nil {
@@ -242,7 +243,7 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		}
 		return op.readDoubled(w, first)
 	case opEach:
-		outcomes, err := workflow.Each(w, double, upTo(op.N), workflow.Pace{AtOnce: op.N % 4, PerSecond: float64(op.N % 3)})
+		outcomes, err := workflow.Each(w, op.drawnDouble(), upTo(op.N), workflow.Pace{AtOnce: op.N % 4, PerSecond: float64(op.N % 3)})
 		for item := range outcomes {
 			outcomes[item].Value *= item // so their order counts
 		}
@@ -282,6 +283,8 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		return op.runOnWorker(w, i)
 	case opBranches:
 		return op.runBranches(w)
+	case opOptions:
+		return op.runWithOptions(w, i)
 	case opNamed:
 		return op.runNamed(w, childKey(w.Key(), i)+" named")
 	case opKillAndBegin:
@@ -411,7 +414,7 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			n = (op.N - 1) / roundsPerJournal
 		case opNamed, opKillAndBegin, opInternal, opTimeout, opSendOrStart, opLateSignal:
 			n = op.N
-		case opPoll, opFinished, opStopChild:
+		case opPoll, opFinished, opStopChild, opOptions:
 			n = op.N
 		case opEach:
 			n = 0

@@ -157,6 +157,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		methods = append(methods, numberedParts(declared.Resident)...)
 		methods = append(methods, namedParts(declared.Resident)...)
 		methods = append(methods, stopParts(declared.Resident)...)
+		methods = append(methods, optionParts()...)
 		methods = append(methods, fleet.parts()...)
 		cfg := drawLimits(testenv.NewRand(seed, "limits"), fleet, methods...)
 		if seed%4 == 1 {
@@ -225,6 +226,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		warnings = slices.DeleteFunc(warnings, isOfNamedTicket)
 		warnings = slices.DeleteFunc(warnings, isOfIntendedTimeout)
 		warnings = slices.DeleteFunc(warnings, isOfBatchWithLostWorker)
+		warnings = slices.DeleteFunc(warnings, isOfIntendedExpiry)
 		for _, x := range again {
 			warnings = slices.DeleteFunc(warnings, x.isWarnedOfLateSignal)
 		}

@@ -1,0 +1,77 @@
+package workflow_test
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// This file has what the random programs need for the options of a call.
+
+var (
+	// stalling hangs in its first try, so it succeeds only with a Timeout and a Retry of its call.
+	stalling = intTask{Service: "flows", Name: "stalling", Retry: typed.Retry{Tries: 1}}
+	// unserved has no worker, and doomed fails each time.
+	unserved = intTask{Service: "flows", Name: "unserved"}
+	doomed   = intTask{Service: "flows", Name: "doomed", Retry: typed.Retry{For: typed.Forever}}
+)
+
+func optionParts() []workflow.Part {
+	return []workflow.Part{stalling.By(atFirst(hangs)), unserved.Remote(), doomed.By(alwaysFails)}
+}
+
+// drawnDouble is the task double, in two of three cases with options that must not change its result.
+func (op operation) drawnDouble() intTask {
+	return double.With([...]options{
+		{},
+		{Within: year},
+		{Timeout: time.Minute, Retry: typed.Retry{For: typed.Forever, FirstPause: 100 * time.Millisecond}},
+	}[(op.N+op.Run)%3])
+}
+
+// runWithOptions returns op.N if all goes well.
+func (op operation) runWithOptions(w *workflow.Run, i int) (int, error) {
+	brief := time.Duration(op.N) * 700 * time.Millisecond
+	do := func(task intTask) (int, error) {
+		if i%2 == 0 {
+			return workflow.Do(w, task, op.stamp(op.N)).Wait()
+		}
+		outcomes, err := workflow.Each(w, task, []int{op.stamp(op.N), op.stamp(op.N)}, workflow.Pace{AtOnce: 1 + op.N%2})
+		if outcomes[0].Err == nil && outcomes[1].Err == nil {
+			return outcomes[1].Value, err
+		}
+		return 0, errors.Join(err, outcomes[0].Err, outcomes[1].Err)
+	}
+	began := w.Now()
+	var err error
+	switch op.N % 5 {
+	case 0:
+		_, err = do(doomed.With(options{Timeout: -brief}))
+		return op.N, matches(err, ringcore.ErrBadRequest)
+	case 1:
+		n, err := do(stalling.With(options{Timeout: brief, Retry: typed.Retry{For: typed.Forever}}))
+		return op.unstamp(w, n, err)
+	case 2:
+		_, err = do(unserved.With(options{Within: brief}))
+	case 3:
+		_, err = do(doomed.With(options{Within: brief}))
+	case 4:
+		err = workflow.Do(w, endless.With(options{Within: brief}), none{}).Err()
+	}
+	if err := matches(err, typed.ErrExpired); err != nil {
+		return 0, err
+	}
+	if w.Now().Sub(began) < brief {
+		return 0, errors.New("the task has expired early")
+	}
+	return op.N, nil
+}
+
+// isOfIntendedExpiry reports whether a warning is about a batch of runWithOptions that is meant to fail.
+func isOfIntendedExpiry(warning string) bool {
+	return strings.Contains(warning, "ran out of tries") && (strings.Contains(warning, "(each unserved)") || strings.Contains(warning, "(each doomed)"))
+}
