@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 )
 
 // Cover declares a coverage query: a scan that visits every record of the service once, and returns a T for each
@@ -74,13 +75,17 @@ func (c Cover[A, T]) Do(ctx context.Context, on Caller, args A, emit func(Item[T
 	if err != nil {
 		return ringcore.CoverResult{}, err
 	}
-	return on.Cover(ctx, c.Service, body, ringcore.CoverOptions{R: c.Quorum}, func(it ringcore.CoverItem) error {
+	result, err := on.Cover(ctx, c.Service, body, ringcore.CoverOptions{R: c.Quorum}, func(it ringcore.CoverItem) error {
 		v, err := reply[T](c.Codec, c.Name, it.Item.Value, nil, wire.Internal)
 		if err != nil {
 			return err
 		}
 		return emit(Item[T]{Key: string(it.Item.Key), Value: v, Partition: it.Partition})
 	})
+	if c.Name == runcalls.FindQuery { // no replica that may lack a write answers it: see eachKey
+		result.Reduced = false
+	}
+	return result, err
 }
 
 // All is like Do, but collects the items in memory. It never returns a partial list: if a partition cannot be read,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/roster"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
@@ -43,7 +44,8 @@ type Search struct {
 // Until all nodes have the capability workflow-labels, Find fails with ringcore.ErrNotSupported. End users cannot call it.
 func Find(service string) typed.Cover[Search, Status] {
 	// List cannot take these fields: a node of release 9 would ignore them, and return every run.
-	return typed.Cover[Search, Status]{Service: service, Name: "workflow.find"}
+	// One replica is enough, since it answers only once it has caught up with its leader.
+	return typed.Cover[Search, Status]{Service: service, Name: runcalls.FindQuery, Quorum: ringcore.One}
 }
 
 // runFinder is a Search as the arguments that read the keys.

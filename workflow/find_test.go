@@ -87,6 +87,32 @@ func TestSearchMatchesAllItsFields(t *testing.T) {
 	}, labelled.By(onLabelled))
 }
 
+func TestSearchOnAReplicaThatIsCutOffMissesNoRun(t *testing.T) {
+	tell(t, 3, labelsAndActs, func(t *testing.T, s story) {
+		count := func(on *ringcore.Node) (found int, result ringcore.CoverResult) {
+			result, _ = workflow.Find("flows").Do(t.Context(), on, ofCustomer(1), func(typed.Item[workflow.Status]) error {
+				found++
+				return nil
+			})
+			return found, result
+		}
+		s.start("early", 1)
+		s.Isolate(s.Node(2))
+		time.Sleep(10 * time.Second)
+		s.start("late", 1)
+		if found, result := count(s.Node(2)); result.Complete {
+			t.Errorf("the node that is cut off finds %d runs: %+v", found, result)
+		}
+		if found, result := count(s.Node(0)); found != 2 || !result.Complete || result.Reduced {
+			t.Errorf("the others find %d runs: %+v", found, result)
+		}
+		s.Heal()
+		if found, result := count(s.Node(2)); result.Complete && found != 2 {
+			t.Errorf("the node that has come back finds %d runs: %+v", found, result)
+		}
+	})
+}
+
 func TestWrongSearchIsRefused(t *testing.T) {
 	tell(t, 1, readsOne, func(t *testing.T, s story) {
 		for _, q := range []workflow.Search{{State: "stuck"}, {Labels: labels{"customer": ""}}, {Labels: labels{"": "acme"}}} {

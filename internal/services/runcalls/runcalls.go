@@ -20,6 +20,7 @@ const (
 	DropCommand = "workflow.drop-item" // takes an Address
 	StatusQuery = "workflow.status"
 	PastQuery   = "workflow.past"
+	FindQuery   = "workflow.find" // a coverage query
 
 	Answer = "workflow.answer"
 	Child  = "workflow.child"
