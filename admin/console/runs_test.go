@@ -57,7 +57,7 @@ func TestConsoleRuns(t *testing.T) {
 	p.has(".ring", "1 replica each")
 	p.visit("service?name=billing")
 	p.has(".tile-bad", "3 failed")
-	p.count(`[aria-label="Methods"] tbody tr`, 6)
+	p.count(`[aria-label="Methods"] tbody tr`, 8)
 	p.click(find("a", "Open the runs"))
 	const runs = `[aria-label="List of runs"] tbody tr`
 	p.has(runs+":nth-child(3)", "no address")

@@ -80,7 +80,7 @@ function runs(app, service) {
 }
 
 /** isBuiltIn reports whether package workflow has added a method, and not the service's author. */
-const isBuiltIn = (api, m) => hasWorkflows(api) && m.name.startsWith("workflow.");
+const isBuiltIn = (api, m) => hasWorkflows(api) && (m.name.startsWith("workflow.") || m.name.endsWith(".only"));
 
 const ownFirst = (api) => api.methods.toSorted((a, b) => isBuiltIn(api, a) - isBuiltIn(api, b));
 
