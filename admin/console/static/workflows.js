@@ -4,6 +4,7 @@ import { get, post, query } from "./api.js";
 import { mayUse } from "./cluster.js";
 import { h } from "./dom.js";
 import { count, seconds } from "./format.js";
+import { parseLabels } from "./labels.js";
 import { badge, link } from "./parts.js";
 
 /** states are those of a run, with their colours. A run that is retrying is also running or undoing. */
@@ -27,11 +28,25 @@ async function failingTasks(name) {
   return { byKey: new Map(calls.filter(isOfStep).map((c) => [c.key, c])), all: complete && total === calls.length };
 }
 
+/** momentOf reads the value of a field for a date and a time, in the browser's time zone. */
+function momentOf(text) {
+  if (Number.isNaN(Date.parse(text))) throw new Error(`${JSON.stringify(text)} is no time`);
+  return new Date(text).toISOString();
+}
+
+/** searchOf returns the arguments that release 9 lacks; null if the filter needs none. */
+function searchOf({ labels, since, before, parent }) {
+  if (!labels && !since && !before && !parent) return null;
+  return { labels: parseLabels(labels ?? ""), since: since ? momentOf(since) : undefined, before: before ? momentOf(before) : undefined, parent };
+}
+
 /** readRuns returns {counts, workflows, runs, next}. A cluster with an older node has no counts, and lists by key. */
-export async function readRuns(service, { state, workflow, key, after, limit }) {
+export async function readRuns(service, filter) {
+  const { state, workflow, key, after, limit } = filter;
+  const search = searchOf(filter);
   const timeout = "25s";
   try {
-    const read = (retrying) => post(pathOf(service, "workflow.runs") + query({ timeout }), { state, workflow, key, after, limit, retrying });
+    const read = (retrying) => post(pathOf(service, "workflow.runs") + query({ timeout }), { state, workflow, key, after, limit, retrying, ...search });
     let page = await read();
     let failing = { byKey: new Map(), all: true };
     if ((page.checked ?? 0) < (page.counts?.all ?? 0)) { // a node of release 6 must be told which runs are retrying
@@ -42,7 +57,7 @@ export async function readRuns(service, { state, workflow, key, after, limit }) 
     const next = runs.length > limit ? runs[limit - 1]?.position : undefined;
     return { counts: { ...page.counts, moreRetrying: !failing.all }, workflows: Object.keys(page.workflows ?? {}), runs: runs.slice(0, limit), next };
   } catch (error) {
-    if (error.code !== "not_supported") throw error;
+    if (error.code !== "not_supported" || search) throw error;
   }
   const items = limit === 0 ? [] : await post(pathOf(service, "workflow.list") + query({ limit, after, timeout }), { state, workflow });
   return { workflows: [], runs: items.filter((it) => it.key.includes(key ?? "")).map((it) => ({ ...it.value, key: it.key })), next: items.at(-1)?.next };

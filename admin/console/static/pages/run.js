@@ -4,6 +4,7 @@ import { post, query } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, dateTime, dueTime, plural } from "../format.js";
+import { labelLinks } from "../labels.js";
 import { badge, button, card, empty, link, loaded, notice, pairs, table } from "../parts.js";
 import { isOfStep, lasted, pathOf, runState } from "../workflows.js";
 import { callsSource, parkedOfKey, paused, runningTry } from "./deferred.js";
@@ -152,6 +153,7 @@ function summary(app, run) {
     ["Workflow", h("a", { href: link("runs", { service: name, workflow: run.workflow }) }, run.workflow)],
     run.execution && ["Execution", h("code", null, run.execution)],
     run.parents && ["Parent", h("span", { class: "tags" }, run.parents.map((p) => h("a", { class: "mono", href: link("run", p) }, p.key)))],
+    run.labels && ["Labels", labelLinks(name, run.labels)],
     ["State", runState({ ...run, retrying: !run.ended && stepsOf(app, run).some(isRetrying) })],
     ["Started", dueTime(run.started)], run.ended && ["Ended", dueTime(run.ended)], ["Time", lasted(run.started, run.ended)],
     run.deadline && ["Deadline", dueTime(run.deadline)],

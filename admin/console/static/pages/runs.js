@@ -3,6 +3,7 @@
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
 import { ago, count, dateTime, dueTime, plural } from "../format.js";
+import { labelLinks } from "../labels.js";
 import { button, card, empty, field, link, loaded, notice, table } from "../parts.js";
 import { lasted, readRuns, runState, servicesSource, stateTiles } from "../workflows.js";
 import { paused } from "./deferred.js";
@@ -14,8 +15,8 @@ const pageSize = 25;
 const serviceOf = (app) => app.params.get("service") ?? app.source.data("workflow services")?.[0];
 
 function filterOf(app) {
-  const { state = "", workflow, key } = Object.fromEntries(app.params);
-  return { service: serviceOf(app), state, workflow, key };
+  const { state = "", workflow, key, labels, parent, since, before } = Object.fromEntries(app.params);
+  return { service: serviceOf(app), state, workflow, key, labels, parent, since, before };
 }
 
 /** selectionOf is {keys, all, report}. It begins anew with another filter or page, so no hidden run stays selected. */
@@ -73,10 +74,12 @@ function change(app, to) {
 }
 
 function search(app) {
-  const { workflow = "", key = "" } = filterOf(app);
+  const filter = filterOf(app);
+  const { workflow = "" } = filter;
   const doc = app.source.docs.runs;
   const apply = ({ elements }) => {
-    app.go({ key: elements.key.value.trim(), workflow: elements.workflow.value, after: null });
+    const typed = ["key", "labels", "parent", "since", "before"].map((name) => [name, elements[name].value.trim()]);
+    app.go({ ...Object.fromEntries(typed), workflow: elements.workflow.value, after: null });
     app.source.refresh("runs");
   };
   const onSubmit = (e) => {
@@ -84,9 +87,15 @@ function search(app) {
     apply(e.target);
   };
   const names = [...new Set(["", workflow, ...doc?.data?.workflows ?? []])].sort();
+  const text = (name, placeholder) => h("input", { name, type: "search", value: filter[name] ?? "", placeholder, autocomplete: "off", spellcheck: "false" });
+  const moment = (name) => h("input", { name, type: "datetime-local", value: filter[name] ?? "" });
   return h("form", { key: "search", class: "filters run-search", role: "search", onSubmit },
-    field("Key", h("input", { name: "key", type: "search", value: key, placeholder: "a key, or a part of one", autocomplete: "off", spellcheck: "false" })),
+    field("Key", text("key", "a key, or a part of one")),
+    field("Labels", text("labels", "customer=acme region=eu")),
     field("Workflow", h("select", { name: "workflow", value: workflow, onChange: (e) => apply(e.target.form) }, names.map((x) => h("option", { key: x, value: x }, x || "all")))),
+    field("Parent", text("parent", "its whole key")),
+    field("Started since", moment("since")),
+    field("Started before", moment("before")),
     h("button", { class: "button" }, "Search"),
     doc?.at && h("span", { class: "filters-count muted" }, "read " + ago(doc.at), " ", button("Reload", () => app.source.refresh("runs"), "small")));
 }
@@ -98,10 +107,13 @@ function listing(app, service, page) {
   const choose = (runs) => change(app, { all: false, keys: new Set(runs.map((run) => run.key)) });
   const box = (run) => h("input", { type: "checkbox", "aria-label": "Select " + run.key, checked: chosen.includes(run),
     onChange: (e) => choose(e.target.checked ? [...chosen, run] : chosen.filter((other) => other !== run)) });
-  const columns = [{ title: "Key" }, { title: "Workflow" }, { title: "State" }, { title: "Error, or what it waits for" }, { title: "Started" }, { title: "Time", num: true }, { title: "" }];
+  const hasLabels = page.runs.some((run) => run.labels);
+  const columns = [{ title: "Key" }, { title: "Workflow" }, ...hasLabels ? [{ title: "Labels" }] : [], { title: "State" }, { title: "Error, or what it waits for" },
+    { title: "Started" }, { title: "Time", num: true }, { title: "" }];
   const row = (run) => ({ key: run.key, cells: [
     h("span", { class: "run-key" }, mayWrite && box(run), h("a", { class: "mono", href: link("run", { service, key: run.key }) }, run.key)),
-    run.workflow, runState(run), trouble(run), h("time", null, dateTime(run.started)), h("time", null, lasted(run.started, run.ended)), mayWrite && remedy(app, service, run),
+    run.workflow, ...hasLabels ? [labelLinks(service, run.labels) || "–"] : [], runState(run), trouble(run),
+    h("time", null, dateTime(run.started)), h("time", null, lasted(run.started, run.ended)), mayWrite && remedy(app, service, run),
   ] });
   const turn = (text, after) => button(text, () => app.go({ after }), "small");
   return [
