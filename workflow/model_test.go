@@ -217,6 +217,7 @@ func childKey(key string, i int) string { return fmt.Sprint(key, "/", i) }
 
 func onInterpret(w *workflow.Run, p program) (v verdict, _ error) {
 	for i, op := range p {
+		w.Label(op.label())
 		n, err := op.run(w, i)
 		if err != nil {
 			return verdict{}, err

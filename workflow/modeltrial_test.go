@@ -219,6 +219,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		wantNoStrandedRuns(t, c)
 		wantPastRunsOfPrograms(t, c)
+		wantLabelsOfPrograms(t, c, r, all)
 		// The faults last long enough to make a timer late, and the node is right to say so.
 		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
 		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
