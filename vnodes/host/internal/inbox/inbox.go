@@ -137,8 +137,8 @@ func (b *Inbox[V]) Run(handle func(Message[V])) (closed bool) {
 	}
 }
 
-// BorrowTurn runs fn on the calling goroutine if the worker is idle, and reports whether it did.
-func (b *Inbox[V]) BorrowTurn(fn func()) bool {
+// BorrowTurn runs fn(v) on the calling goroutine if the worker is idle, and reports whether it did.
+func (b *Inbox[V]) BorrowTurn(v V, fn func(V)) bool {
 	if !b.turn.TryLock() {
 		return false
 	}
@@ -148,7 +148,7 @@ func (b *Inbox[V]) BorrowTurn(fn func()) bool {
 	}
 	b.Progress.Note()
 	b.borrowed = true
-	fn()
+	fn(v)
 	b.borrowed = false
 	return true
 }

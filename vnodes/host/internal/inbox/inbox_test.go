@@ -91,7 +91,7 @@ func TestTurnIsBorrowedOnlyFromAnIdleWorker(t *testing.T) {
 	check := func(when string, want bool) {
 		t.Helper()
 		ran := false
-		got := b.BorrowTurn(func() { ran = b.borrowed })
+		got := b.BorrowTurn(0, func(int) { ran = b.borrowed })
 		if got != want || ran != want || b.borrowed {
 			t.Errorf("%s: borrowed %v and ran %v, want %v", when, got, ran, want)
 		}
@@ -113,7 +113,7 @@ func TestInboxAllocatesNothing(t *testing.T) {
 		b.Offer(Message[int]{Request: r})
 		b.dismiss()
 		b.Run(func(Message[int]) { ran++ })
-		b.BorrowTurn(func() { ran++ })
+		b.BorrowTurn(0, func(int) { ran++ })
 	})
 	if allocs != 0 || ran != 2*101 {
 		t.Errorf("%v allocations, %d turns", allocs, ran)

@@ -23,7 +23,7 @@ func (v *Vnode) TryTurn(fn func(Turn)) bool {
 	if v.Service.Invalidates && !v.Service.Quick { // only the worker can abandon an Invalidate
 		return false
 	}
-	return v.inbox.BorrowTurn(func() { fn(Turn{v}) })
+	return v.inbox.BorrowTurn(Turn{v}, fn)
 }
 
 // WritesPromptly reports whether a write would wait neither for a file nor for memory.
