@@ -123,29 +123,35 @@ func AppendFrame(dst []byte, h *Header, body []byte) []byte {
 
 // appendHeader appends what precedes body. The trace, if there is one, must follow that.
 func appendHeader(dst []byte, h *Header, body []byte) []byte {
-	start := len(dst)
-	dst = append(dst, Version, byte(h.Kind), byte(h.Op), byte(h.Code))
 	var sizes traceSizes
 	if h.Trace != nil {
 		sizes = traceSizes{state: len(fitState(h.Trace.State)), trailer: TraceSize}
 	}
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(body)+sizes.state+sizes.trailer))
-	dst = binary.BigEndian.AppendUint64(dst, h.ID)
-	dst = binary.BigEndian.AppendUint32(dst, h.Cluster)
-	dst = binary.BigEndian.AppendUint32(dst, h.Service)
-	dst = binary.BigEndian.AppendUint16(dst, h.Partition)
-	dst = append(dst, h.Slot, byte(h.Flags))
-	dst = binary.BigEndian.AppendUint32(dst, h.TimeoutMS)
-	dst = binary.BigEndian.AppendUint64(dst, h.Gen)
-	dst = binary.BigEndian.AppendUint64(dst, h.Epoch)
-	dst = binary.BigEndian.AppendUint32(dst, h.Sent)
-	dst = append(dst, byte(sizes.trailer), byte(sizes.state>>8), byte(sizes.state), 0, 0, 0, 0, 0)
-	sum := crc32.Update(crc32.Checksum(dst[start:], castagnoli), castagnoli, body)
+	start := len(dst)
+	dst = slices.Grow(dst, HeaderSize)[:start+HeaderSize]
+	b := (*[HeaderSize]byte)(dst[start:])
+	*b = [HeaderSize]byte{0: Version, 1: byte(h.Kind), 2: byte(h.Op), 3: byte(h.Code)}
+	be := binary.BigEndian
+	be.PutUint32(b[4:], uint32(len(body)+sizes.state+sizes.trailer))
+	be.PutUint64(b[8:], h.ID)
+	be.PutUint32(b[16:], h.Cluster)
+	be.PutUint32(b[20:], h.Service)
+	be.PutUint16(b[24:], h.Partition)
+	b[26] = h.Slot
+	b[27] = byte(h.Flags)
+	be.PutUint32(b[28:], h.TimeoutMS)
+	be.PutUint64(b[32:], h.Gen)
+	be.PutUint64(b[40:], h.Epoch)
+	be.PutUint32(b[48:], h.Sent)
+	b[52] = byte(sizes.trailer)
+	be.PutUint16(b[53:], uint16(sizes.state))
+	sum := crc32.Update(crc32.Checksum(b[:60], castagnoli), castagnoli, body)
 	if h.Trace != nil {
 		var t [TraceSize]byte
 		sum = crc32.Update(sum, castagnoli, appendTrace(t[:0], h.Trace))
 	}
-	return binary.BigEndian.AppendUint32(dst, sum)
+	be.PutUint32(b[60:], sum)
+	return dst
 }
 
 // ReadFrame reads one frame. Its body is freshly allocated and at most maxBody
