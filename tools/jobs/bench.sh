@@ -152,6 +152,17 @@ job-age() { ## a listing an hour after 30,000 deletions; starts among ended runs
 	tests TestEndedRunsBench ./cli/e2e
 }
 
+job-find() { ## CPU of a search among 100,000 kept runs against a release's List, and puts beside it; needs Linux; COUNT=1000000 runs, to see time and memory grow
+	local folder release=${FROM:-188b89b} # the last whose List reads each run
+	checkout "$release"
+	for folder in tools/bench/find tools/bench/internal internal/testkit/launch; do
+		copy-into "$release" $folder
+	done
+	"$GO" build -C "$work/$release" -trimpath -tags released -o "$work/older" ./tools/bench/find
+	"$GO" build -trimpath -o "$work/find" ./tools/bench/find
+	TMPDIR=$work on-loopback "$work/find" -against "$work/older" ${COUNT:+-count "$COUNT"} ${SOFT:+-soft}
+}
+
 job-batches() { ## CPU of workflow.Each for 100,000 items against 10,000, and of a fan-out of 1,000 tasks against 100; COUNT=100000
 	tests 'Test(Batch|FanOut)Bench' ./workflow
 }
