@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
 
@@ -54,8 +55,7 @@ func goesThroughStages(w *workflow.Run, n int) (int, error) {
 func TestLabelsFollowTheFunctionAndGoWithTheRun(t *testing.T) {
 	resident := flow
 	resident.Resident = true
-	plain := config(flow.By(goesThroughStages))
-	plain.Hold = map[string]int{"workflow-packed": 0}
+	plain := plainConfig(flow.By(goesThroughStages))
 	inMemory := config(resident.By(goesThroughStages))
 	inMemory.Capabilities = append(inMemory.Capabilities, residentAtEachWait)
 	for name, cfg := range map[string]ringcore.Config{"packed": config(flow.By(goesThroughStages)), "plain": plain, "resident": inMemory} {
@@ -174,6 +174,27 @@ func TestBadLabelsAreReportedAndCostTheRunNothing(t *testing.T) {
 		s.wantWarning("a label whose name is empty")
 		s.wantWarning(`a label "id" that is not UTF-8`)
 	})
+}
+
+// The JSON of a packed header costs each turn.
+func TestOnlyARunWithLabelsHasJSONInItsHeader(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Label("coupon", strings.Repeat("x", n))
+		return readsOne(w, n)
+	}
+	hasJSON := typed.Query[none, bool]{Service: "flows", Name: "has-json"}
+	onHasJSON := func(tx *ringcore.Tx, _ none) (bool, error) {
+		header, _ := tx.Map("workflow.header").Get([]byte("header"))
+		return strings.Contains(string(header), `"state":`), nil
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		for n, key := range []string{"without", "with"} {
+			s.start(key, n)
+			if got, err := hasJSON.Do(t.Context(), s.Node(0), key, none{}); got != (n > 0) || err != nil {
+				t.Errorf("the run %s a label has JSON: %t, %v", key, got, err)
+			}
+		}
+	}, hasJSON.By(onHasJSON))
 }
 
 func TestLabelInALocalStepHoldsTheRun(t *testing.T) {
