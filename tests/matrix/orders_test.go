@@ -25,6 +25,7 @@ type orders struct {
 	*trial
 	checkouts, signals ledger
 	executions         sync.Map // of the checkouts whose start was acknowledged, by their numbers
+	searches           searches
 }
 
 const (
@@ -96,10 +97,15 @@ func (p purchase) book(w *workflow.Run, what string) error {
 
 // onCheckout books "reservation" first, and "checkout" last: when it has shipped, or has undone the reservation.
 func onCheckout(w *workflow.Run, p purchase) (int, error) {
+	w.Label("customer", customerOf(p.Number))
+	w.Label("stage", "new")
 	if err := p.book(w, "reservation"); err != nil {
 		return 0, err
 	}
-	w.Undo(func() error { return p.book(w, "checkout") })
+	w.Undo(func() error {
+		w.Label("stage", "undone")
+		return p.book(w, "checkout")
+	})
 	if err := workflow.Call(w, checkCredit, p.Account, p).Err(); err != nil {
 		return 0, err
 	}
@@ -107,6 +113,7 @@ func onCheckout(w *workflow.Run, p purchase) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	w.Label("stage", "paid")
 	return receipt, workflow.Child(w, shipment, w.Key()+" shipment", p).Err()
 }
 
@@ -165,6 +172,7 @@ func (o *orders) start() {
 			})
 		})
 	})
+	o.every(5*time.Second, o.searchAtRandom)
 	o.every(4*time.Second, func() {
 		key := fmt.Sprint("inbox ", o.rand.IntN(1<<20))
 		// The first item outlasts the run's Timeout, so a successor must read the others.
@@ -223,6 +231,7 @@ func (o *orders) judge() []complaint {
 		}
 		o.judgeResult(purchase{Number: number}, &cs)
 	}
+	o.judgeSearches(&cs)
 	return cs.list()
 }
 
