@@ -36,6 +36,10 @@ var excuses = []excuse{
 	{"63", []string{"workers", "limits"}, []symptom{isLate}, holding("task-workers")},
 	// It assumes release 10 or later, and the hold stands for release 9.
 	{"93", []string{"branches"}, []symptom{isLate}, holding("workflow-branches")},
+	// It assumes release 10 or later, and the hold stands for release 9. A step that is held has not begun its Within.
+	{"96", []string{"options"}, []symptom{isLate, isExceeded}, holding("task-options")},
+	// It assumes that no operator retries the task.
+	{"96", []string{"options"}, []symptom{isExceeded}, inCellsWith("park and retry")},
 	// It assumes that no operator retries the task.
 	{"91", []string{"tasks", "workers"}, []symptom{isDoubled}, func(tr *trial, c complaint) bool {
 		return strings.Contains(c.text, "runs at most once") && tr.hasRow("park and retry")

@@ -72,6 +72,7 @@ var workloads = []struct {
 	{"workflows", newOrders},
 	{"branches", newTrips},
 	{"requests", newCounters},
+	{"options", newQuotes},
 	{"memory", newMeter},
 	{"limits", newLimits},
 	{"schedules", newSchedule}, // the last, since its judge waits for the next minute
