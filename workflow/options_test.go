@@ -330,6 +330,7 @@ func TestRunGoesOnAfterABatchWithBadOptions(t *testing.T) {
 		s.start("a", 0)
 		s.signal("a", 7)
 		s.wantResult("a", 7, nil)
+		s.wantQuiet()
 	})
 }
 

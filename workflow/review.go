@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -116,6 +117,7 @@ func (v review) warnOfExhaustedItems(failure error) {
 	for _, s := range steps {
 		switch {
 		case s.Kind != record.EachStep, !v.Store.Unexpected(s):
+		case s.LoadBatch(v.Tx).Pass.Rejected: // Each has returned that error
 		case failure == nil && s == recovery.Of(v.replay).UnfinishedBatch():
 			v.Store.Notice(record.DoubtfulRun, "last items", "has completed although items of %v ran out of tries. While it is kept, a retry by its key repeats those items. %s", s, v.remedyFor(s))
 		default:
@@ -129,6 +131,9 @@ func (v review) remedyFor(batch *record.Step) string {
 	policy, _ := v.turn.service.code.Methods.TaskPolicy(wire.AppendString(nil, batch.Name)) // a missing task gets the usual advice
 	if policy.AtMostOnce {
 		return "The task has AtMostOnce, so each item gets one try, and one that has failed may have done its work: ask the other system before you repeat it"
+	}
+	if within := batch.LoadBatch(v.Tx).Options.Within; within > 0 {
+		return fmt.Sprintf("An item also fails when its Within of %v ends, whatever its Retry says", within)
 	}
 	return "A task with Retry: typed.Retry{For: typed.Forever} waits out an outage instead"
 }

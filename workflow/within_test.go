@@ -235,6 +235,7 @@ func TestEachItemHasItsTimeFromItsFirstTry(t *testing.T) {
 	tell(t, 1, fn, func(_ *testing.T, s story) {
 		s.start("a", 0)
 		s.wantResult("a", 7, nil)
+		s.wantWarning("An item also fails when its Within of 10s ends")
 	}, export.By(onExport))
 }
 
