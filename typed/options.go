@@ -20,6 +20,8 @@ type TaskOptions struct {
 	//
 	// Retry still applies, so the task can run out of tries earlier. Each item of a batch has that much time from its own
 	// first try. A task with AtMostOnce whose try has begun fails with [ErrMayHaveRun] instead.
+	//
+	// Zero means no bound. So pass max(left, 1) for the time that is left until a deadline, which may have passed.
 	Within time.Duration
 
 	// Retry replaces fields of Task.Retry. [Forever] also lifts the declared Tries, and FirstPause raises a shorter

@@ -31,7 +31,7 @@ type Search struct {
 	Labels   map[string]string `json:"labels,omitempty"` // see [Run.Label]; an empty name or value is refused
 	Since    time.Time         `json:"since,omitzero"`   // the run has started at or after this time
 	Before   time.Time         `json:"before,omitzero"`  // the run has started before this time
-	Parent   string            `json:"parent,omitempty"` // the key of a run that has started it as a child, or has waited for it
+	Parent   string            `json:"parent,omitempty"` // the key of a run whose Child has started it, or joined it while it was open
 }
 
 // Find returns the query that searches a service's runs, apart from past ones. Its items are those of [List].

@@ -99,7 +99,7 @@ func (x *exporting) startWorker() {
 	x.Worker(worker.Config{Slots: 8}, x.declared.By(x.onTry))
 }
 
-func (x *exporting) config() ringcore.Config {
+func (x *exporting) config(more ...typed.Method) ringcore.Config {
 	method := x.declared.By(x.onTry)
 	if x.remote {
 		method = x.declared.Remote()
@@ -118,7 +118,7 @@ func (x *exporting) config() ringcore.Config {
 		return none{}, nil
 	}
 	onAnswer := func(_ *ringcore.Tx, kept typed.Answer[int], _ none) (typed.Answer[int], error) { return kept, nil }
-	return config(method, flow.By(onFlow), askExport.By(onAsk), exportAnswered.By(typed.Update(onAnswered)), exportAnswer.By(typed.Read(onAnswer)))
+	return config(method, typed.Methods(more), flow.By(onFlow), askExport.By(onAsk), exportAnswered.By(typed.Update(onAnswered)), exportAnswer.By(typed.Read(onAnswer)))
 }
 
 func (x *exporting) onTry(ctx context.Context, run typed.Run, n int) (int, error) {

@@ -26,6 +26,10 @@ var ErrCanceled error = &wire.DeclaredError{Code: "canceled", Status: 409}
 // ErrMayHaveRun is typed.ErrMayHaveRun. Its status makes it a failure and no refusal, so a run that it ends raises an alert.
 var ErrMayHaveRun error = &wire.DeclaredError{Code: "may_have_run", Status: 500}
 
+// QuotesTry reports whether err is a declared error whose text may quote that of a try. End users see declared errors, but
+// must not see that text.
+func QuotesTry(err error) bool { return errors.Is(err, ErrExpired) || errors.Is(err, ErrMayHaveRun) }
+
 // ErrFenced refuses a command of a try that no longer counts.
 var ErrFenced = fmt.Errorf("%w: this try of the task is over, and its command has not run: return from the task", ErrCanceled)
 

@@ -158,7 +158,7 @@ func (gs groups) deadline(try *waitingTry) int64 {
 	if !p.Limit.Set() || p.Retry.For == 0 || p.Retry.For == taskcall.Forever {
 		return noTime
 	}
-	return try.First.Add(p.Retry.For + firstPatience).UnixMicro() // the last retry is often due just when it ends
+	return try.First.Add(p.Retry.For).Add(firstPatience).UnixMicro() // the last retry is often due just when it ends
 }
 
 // hasRoom reports whether g may take another place. It leaves as many free as it has, unless no other group has items left.

@@ -94,7 +94,7 @@ func (s *step) do(store calls.Store, r calls.Leader) error {
 			return tasks.Wake(store, c)
 		}
 		if key, isExpiry := c.ExpiringKey(); isExpiry {
-			return tasks.Expire(store, key)
+			return tasks.Expire(store, r, key)
 		}
 		if len(c.From) > 0 {
 			return messages.RunOfPair(store, r, c)

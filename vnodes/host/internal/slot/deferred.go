@@ -209,6 +209,8 @@ func (n *nested) Term() uint64 {
 	return 0
 }
 
+func (n *nested) Charge(bytes int) { n.written += bytes }
+
 func (n *nested) Full() bool {
 	return n.x.v.rates.EndsStep(n.written) || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
@@ -45,7 +46,7 @@ func errorForCaller(tx *vnodes.Tx, err error) error {
 	if err == nil || tx.Caller() == "" || tx.Capability(enduser.Capability) < enduser.MarksErrors {
 		return service.UserError(err)
 	}
-	if !tellsOfStoredValue(err) {
+	if !tellsOfStoredValue(err) && !taskcall.QuotesTry(err) {
 		return enduser.Mark(err)
 	}
 	if declared, ok := errors.AsType[*wire.DeclaredError](err); ok {

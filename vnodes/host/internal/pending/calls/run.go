@@ -27,6 +27,8 @@ type Leader interface {
 	Term() uint64
 	// Reply returns the reply of the command that has run last.
 	Reply() []byte
+	// Charge counts bytes against Full that the command has written outside Run.
+	Charge(bytes int)
 	// Writes returns what the command has written so far.
 	Writes() []storage.Write
 }

@@ -9,7 +9,7 @@ import (
 
 // Expire ends the time of the task under key, whose expiry has fallen due. That is a cancel with another reason: a running try
 // is fenced, and its success still counts.
-func Expire(store calls.Store, key []byte) error {
+func Expire(store calls.Store, leader calls.Leader, key []byte) error {
 	store.Limit = calls.Unlimited // as in Cancel
 	store.Freed = nil
 	c, there, err := store.Take(key)
@@ -19,6 +19,7 @@ func Expire(store calls.Store, key []byte) error {
 	if c.Claim.Token != 0 { // so a task with AtMostOnce reports that it may have run
 		c.Claim.Interrupted = min(c.Claim.Interrupted, math.MaxUint8-1) + 1
 	}
+	leader.Charge(ClaimSize(&c)) // the expiry is small, so the step has made no room for the task
 	return putCanceled(store, &c, true)
 }
 
