@@ -218,10 +218,10 @@ func TestExpiredTaskWithoutElseIsParkedUntilARetryOrACancel(t *testing.T) {
 
 func TestEachItemHasItsTimeFromItsFirstTry(t *testing.T) {
 	onExport := func(ctx context.Context, run typed.Run, n int) (int, error) {
-		switch {
-		case n == 1:
+		switch n {
+		case 1:
 			return hangs(ctx, run, n)
-		case n == 2:
+		case 2:
 			return 0, io.EOF
 		}
 		time.Sleep(within - time.Second)
