@@ -113,7 +113,9 @@ func acceptedMarks(kind string) header.Marks {
 // lookUp parses a body, and finds the method that it names. An aggregate travels as a coverage query. The request has its
 // header even after an error.
 func (m Methods) lookUp(kind string, body []byte) (r request, _ error) {
-	r.header, body = header.Parse(body, acceptedMarks(kind))
+	if header.MayBeMarked(body) {
+		r.header, body = header.Parse(body, acceptedMarks(kind))
+	}
 	if r.header.Has(header.ByRange | header.ByRecord) {
 		kind = aggregate
 	}

@@ -10,7 +10,7 @@ import (
 // Parse takes the accepted marks off the start of body. It stops at a mark that is not accepted, is out of order or is
 // malformed. Both results point into body.
 func Parse(body []byte, accepted Marks) (h Header, rest []byte) {
-	for left := accepted & allMarks; left != 0 && mayBeMarked(body); {
+	for left := accepted & allMarks; left != 0 && MayBeMarked(body); {
 		i := bits.TrailingZeros16(uint16(left))
 		mark := Marks(1) << i
 		left &^= mark
@@ -34,7 +34,8 @@ func Parse(body []byte, accepted Marks) (h Header, rest []byte) {
 
 const allMarks = Marks(1)<<len(markers) - 1
 
-func mayBeMarked(body []byte) bool { return len(body) > 2 && body[1] == 0 }
+// MayBeMarked is false for most bodies. Parse finds no mark in those, so a caller can spare itself the Header.
+func MayBeMarked(body []byte) bool { return len(body) > 2 && body[1] == 0 }
 
 func hasMarker(body []byte, marker string) bool {
 	return len(body) >= len(marker) && body[0] == marker[0] && string(body[:len(marker)]) == marker
@@ -51,7 +52,7 @@ func (h Header) with(mark Marks, b []byte) (_ Header, rest []byte, ok bool) {
 	case TaskID:
 		h.TaskID, rest, ok = wire.CutBytes(b)
 	case Task:
-		h.Envelope, rest, ok = cutEnvelope(b)
+		h.Envelope, rest, ok = parseEnvelope(b)
 	case Queue:
 		h.Queue, rest, ok = wire.CutBytes(b)
 	case Options:
@@ -74,14 +75,20 @@ func markerOf(mark Marks) string { return markers[bits.TrailingZeros16(uint16(ma
 
 // EnvelopeOf returns the Envelope that Parse finds in the body of a task, without the cost of a whole Header.
 func EnvelopeOf(body []byte) Envelope {
+	e, _ := CutEnvelope(body)
+	return e
+}
+
+// CutEnvelope is EnvelopeOf, and also returns the body without that mark.
+func CutEnvelope(body []byte) (_ Envelope, rest []byte) {
 	marker := markerOf(Task)
 	if !hasMarker(body, marker) {
-		return Envelope{}
+		return Envelope{}, body
 	}
-	if e, _, ok := cutEnvelope(body[len(marker):]); ok {
-		return e
+	if e, rest, ok := parseEnvelope(body[len(marker):]); ok {
+		return e, rest
 	}
-	return Envelope{}
+	return Envelope{}, body
 }
 
 // QueueOf returns the queue that the body of a task names; "" if it names none.
@@ -92,17 +99,15 @@ func QueueOf(body []byte) string {
 
 // OptionsOf returns the Options that Parse finds in the body of a task, without the cost of a whole Header; nil if it has none.
 func OptionsOf(body []byte) []byte {
-	if marker := markerOf(Task); hasMarker(body, marker) {
-		_, body, _ = cutEnvelope(body[len(marker):])
-	}
-	if !mayBeMarked(body) {
+	_, body = CutEnvelope(body)
+	if !MayBeMarked(body) {
 		return nil
 	}
 	h, _ := Parse(body, Queue|Options)
 	return h.Options
 }
 
-func cutEnvelope(b []byte) (_ Envelope, rest []byte, ok bool) {
+func parseEnvelope(b []byte) (_ Envelope, rest []byte, ok bool) {
 	if len(b) == 0 {
 		return Envelope{}, nil, false
 	}
@@ -148,7 +153,7 @@ func UserOf(body []byte) []byte {
 // Method returns the method's name and the arguments of a typed command, query or task; false if body has another form.
 // It is for code that shows or checks calls.
 func Method(body []byte) (name, args []byte, ok bool) {
-	if mayBeMarked(body) {
+	if MayBeMarked(body) {
 		_, body = Parse(body, Leader|EndUser|OfTask|Question|Once|JSON)
 	}
 	return wire.CutBytes(body)

@@ -95,8 +95,9 @@ func (store Store) Put(c *Call) (err error) {
 	if s.catalog != catalogUnused && c.inCatalog() {
 		store.PutRecord(c.catalogKey(), nil)
 	}
-	store.nameTask(c)
-	store.setExpiry(c)
+	if c.Kind == Task {
+		store.putTaskRecords(c)
+	}
 	store.noteLostTry(c)
 	if c.hasNote() {
 		store.putNote(c.Owner, c.ID, c.note())
@@ -129,8 +130,9 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 		}
 		store.save(s)
 	}
-	store.unnameTask(&c)
-	store.deleteExpiry(&c)
+	if c.Kind == Task {
+		store.deleteTaskRecords(&c)
+	}
 	store.forgetLostTry(&c)
 	if c.hasNote() {
 		store.deleteNote(c.Owner, c.ID)

@@ -23,9 +23,8 @@ func (c *Call) Envelope() header.Envelope {
 	return header.EnvelopeOf(c.Body)
 }
 
-// taskNameKeys returns the keys of the records that name the task c. Each is nil if it has no such record.
-func (c *Call) taskNameKeys() (byName, byID []byte) {
-	e := c.Envelope()
+// taskNameKeys returns the keys of the records that name the task c, whose envelope is e. Each is nil if it has no such record.
+func (c *Call) taskNameKeys(e header.Envelope) (byName, byID []byte) {
 	if e.Named() && (e.Expired || !e.Canceled) {
 		byName = taskNameKey(c.Owner, e.Name)
 	}
@@ -44,8 +43,13 @@ func (c *Call) canceledKey() []byte {
 	return hidden.AppendNumbers(hidden.NameKey(c.Owner, canceledName), c.ID)
 }
 
-func (store Store) nameTask(c *Call) {
-	byName, byID := c.taskNameKeys()
+// putTaskRecords writes the records that point to a task: its names and its expiry.
+func (store Store) putTaskRecords(c *Call) {
+	e, rest := header.CutEnvelope(c.Body)
+	if header.MayBeMarked(rest) { // as with options
+		store.setExpiry(c)
+	}
+	byName, byID := c.taskNameKeys(e)
 	if byName != nil {
 		store.PutRecord(byName, c.address())
 	}
@@ -54,8 +58,12 @@ func (store Store) nameTask(c *Call) {
 	}
 }
 
-func (store Store) unnameTask(c *Call) {
-	byName, byID := c.taskNameKeys()
+func (store Store) deleteTaskRecords(c *Call) {
+	e, rest := header.CutEnvelope(c.Body)
+	if header.MayBeMarked(rest) {
+		store.deleteExpiry(c)
+	}
+	byName, byID := c.taskNameKeys(e)
 	for _, key := range [...][]byte{byName, byID} {
 		if key != nil && bytes.Equal(store.Peek(key), c.address()) { // a restore may have brought another of that name
 			store.DeleteRecord(key)
@@ -103,7 +111,7 @@ func (store Store) takeNamedTask(o hidden.Owner, nameKey []byte) (Call, bool, er
 	// An older version has moved or dropped the task, and left its name.
 	store.Tx.Delete(nameKey)
 	err := eachHere(store.Scan, func(c *Call) {
-		if byName, byID := c.taskNameKeys(); bytes.Equal(byName, nameKey) || bytes.Equal(byID, nameKey) {
+		if byName, byID := c.taskNameKeys(c.Envelope()); bytes.Equal(byName, nameKey) || bytes.Equal(byID, nameKey) {
 			key = c.RecordKey()
 		}
 	})
