@@ -21,32 +21,33 @@ type TaskOptions struct {
 	// Retry still applies, so the task can run out of tries earlier. Each item of a batch has that much time from its own
 	// first try. A task with AtMostOnce whose try has begun fails with [ErrMayHaveRun] instead.
 	//
-	// Zero means no bound. So pass max(left, 1) for the time that is left until a deadline, which may have passed.
+	// Zero means no bound, and a negative value is an error. So for a deadline that may have passed, use
+	// max(deadline.Sub(now), 1).
 	Within time.Duration
 
-	// Retry replaces fields of Task.Retry. [Forever] also lifts the declared Tries, and FirstPause raises a shorter
-	// declared MaxPause.
+	// Retry replaces fields of Task.Retry. Setting For to [Forever] also removes the declared Tries, and a FirstPause above
+	// the declared MaxPause raises MaxPause.
 	Retry Retry
 }
 
 // ErrExpired is the error of a task that has not succeeded within its TaskOptions.Within. A try may have done a part of the
-// work. errors.Is matches it in a workflow and in the callback of [Task.Ask]. In an Else, Failure.Expired is true. A task
-// with neither is parked, and gets its time anew if an operator retries it.
+// work. errors.Is matches it in a workflow and in the callback of [Task.Ask]. In an Else, Failure.Expired is true. Any other
+// task that expires is parked, and its Within starts again if an operator retries it.
 var ErrExpired = taskcall.ErrExpired
 
 // With returns a copy of the task that starts with its own options, in place of those of an earlier With:
 //
 //	err := export.With(typed.TaskOptions{Timeout: job.Timeout, Within: time.Hour}).Start(tx, job)
 //
-// The options are stored with the task, and hold for all its tries, on nodes and on workers. A workflow's replay may pass
-// others, which count only if the run is retried at that step. Options that a declaration could not have, such as a negative
+// The options are stored with the task, and hold for all its tries, on nodes and on workers. If a workflow's replay passes
+// different options, they are ignored, unless the run is retried at that step. Invalid options, such as a negative
 // time, make the start or the step fail with the code bad_request. With needs the capability task-options.
 func (t Task[A, R]) With(o TaskOptions) Task[A, R] {
 	t.options = o
 	return t
 }
 
-// OptionsIn returns what was passed to With, and fails unless tx may start a task with that.
+// OptionsIn returns what was passed to With, and an error if that is invalid or the cluster lacks the capability.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func (t Task[A, R]) OptionsIn(tx *ringcore.Tx) (TaskOptions, error) {
@@ -68,7 +69,7 @@ func (o *TaskOptions) check(tx *ringcore.Tx, task string, atMostOnce bool) error
 	return nil
 }
 
-// deadline returns when the time of a task ends that starts now; zero if it has no Within.
+// deadline returns the deadline of a task that starts now; zero if it has no Within.
 func (o *TaskOptions) deadline(now time.Time) time.Time {
 	if o.Within == 0 {
 		return time.Time{}
@@ -89,7 +90,7 @@ func (r *request) policyOfCall() *taskcall.Policy {
 	return new(r.policy.With(&options))
 }
 
-// PolicyWith returns the policy of a task's calls with those options. A task that m lacks has the zero policy.
+// PolicyWith returns the policy of a task's calls with those options. If m lacks the task, only the options are set.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func (m Methods) PolicyWith(name string, o TaskOptions) taskcall.Policy {

@@ -16,12 +16,13 @@ import (
 //
 //	w.Label("customer", order.Customer)
 //
-// Label is no step, so you can add it to a function that has open runs. Labels are stored when the function next waits or
-// returns; those of its first lines exist when [Workflow.Start] returns. They stay through a Restart or a retry, and are deleted
-// with the run. Children do not inherit them, and end users do not see them.
+// Label is not a step, so you can add it to a function that has open runs. Labels are stored when the function next waits or
+// returns, so those set before its first wait exist when [Workflow.Start] returns. They stay through a Restart or a retry, and
+// are deleted with the run. Children do not inherit them, and end users do not see them.
 //
-// A run has at most 16 labels. A name is cut at 64 bytes and a value at 255, in searches too. A 17th label, or one without a
-// name, is dropped, and bytes that are not UTF-8 are replaced. The run goes on, and "ringcore cluster status" warns.
+// A name is silently truncated to 64 bytes and a value to 255, in searches too. A run has at most 16 labels. A 17th label, or
+// one without a name, is dropped, and bytes that are not UTF-8 are replaced. In these three cases the run goes on, and
+// "ringcore cluster status" warns.
 func (w *Run) Label(name, value string) { w.replay.Label(name, value) }
 
 // Search selects the runs that match all of its fields. An empty field selects all.
@@ -31,10 +32,10 @@ type Search struct {
 	Labels   map[string]string `json:"labels,omitempty"` // see [Run.Label]; an empty name or value is refused
 	Since    time.Time         `json:"since,omitzero"`   // the run has started at or after this time
 	Before   time.Time         `json:"before,omitzero"`  // the run has started before this time
-	Parent   string            `json:"parent,omitempty"` // the key of a run whose Child has started it, or joined it while it was open
+	Parent   string            `json:"parent,omitempty"` // the key of a parent that started this run, or joined it while it was open
 }
 
-// Find returns the query that searches a service's runs, apart from past ones. Its items are those of [List].
+// Find returns the query that searches a service's runs, but not the past runs of their keys. Its items are like those of [List].
 //
 //	runs, err := workflow.Find("orders").All(ctx, node, workflow.Search{Labels: map[string]string{"customer": "acme"}})
 //
@@ -48,10 +49,10 @@ func Find(service string) typed.Cover[Search, Status] {
 	return typed.Cover[Search, Status]{Service: service, Name: runcalls.FindQuery, Quorum: ringcore.One}
 }
 
-// runFinder is a Search as the arguments that read the keys.
+// runFinder is a Search with the methods by which a replica selects and reads the matching keys.
 type runFinder Search
 
-// needsScan reports whether f asks for more than a roster knows.
+// needsScan reports whether f has a field by which the roster, the replica's list of runs by state, cannot select.
 func (f runFinder) needsScan() bool {
 	return len(f.Labels) > 0 || !f.Since.IsZero() || !f.Before.IsZero() || f.Parent != ""
 }
@@ -69,7 +70,7 @@ func (f runFinder) check(tx *ringcore.Tx) error {
 	return checkState(f.State)
 }
 
-// SelectKeys asks the roster, if that knows enough. It fails tx if the search is wrong.
+// SelectKeys returns the matching keys from the roster; known is false if the search needs a scan. An invalid search fails tx.
 func (f runFinder) SelectKeys(tx *ringcore.Tx) (keys []string, _ Status, known bool) {
 	if err := f.check(tx); err != nil {
 		tx.Fail(err)
@@ -86,7 +87,7 @@ func (f runFinder) askRoster(tx *ringcore.Tx) (keys []string, known bool) {
 	return keysOf(tx, func(c roster.Class) bool { return State(c.State) == f.State && selects(f.Workflow, c.Workflow) })
 }
 
-// ScanKeys passes over the runs whose headers rule them out.
+// ScanKeys scans the runs' headers, and tells visit which keys may match. ReadKey makes the exact check.
 func (f runFinder) ScanKeys(tx *ringcore.Tx, from []byte, visit func(key []byte, worthReading bool) bool) {
 	sieve := f.sieve()
 	for name, value := range f.Labels {

@@ -9,12 +9,13 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// This file ends the items whose Within has passed between two tries. The node ends those that it has.
+// This file fails the items whose Within ends while they wait in the batch for their next try. A try that the batch has
+// started is an ordinary task, which the node expires.
 //
-// A waiting try may be due long after its deadline, and one that is due may be held up by the batch's pace, its places or a
-// RetryAfter. So record.DeadlineSection lists the waiting tries a second time, in the order of their deadlines.
+// Checking the deadline when a try starts would be too late. The try may be due long after its deadline, and the batch's pace,
+// its concurrency limit or a RetryAfter may delay it further. So record.DeadlineSection indexes the waiting tries by deadline.
 
-// deadlineMicros returns when the time of a try's item ends; noTime if it has no Within, or has not been handed to the node.
+// deadlineMicros returns the deadline of the try's item; noTime if the batch has no Within, or has not yet started the item.
 func (try *waitingTry) deadlineMicros() int64 {
 	if try.Deadline.IsZero() {
 		return noTime
@@ -29,7 +30,7 @@ func (try *waitingTry) startWithin(b *record.Batch, now int64) {
 	}
 }
 
-// noteDeadline lists a try that waits until due.
+// noteDeadline adds a waiting try to the index of deadlines. The entry holds due, which is part of the try's own key.
 func (pump Pump) noteDeadline(b *record.Batch, due int64, item int, try *waitingTry) {
 	deadline := try.deadlineMicros()
 	if deadline == noTime {
@@ -65,13 +66,14 @@ func (pump Pump) expireWaiting(b *record.Batch) {
 		}
 		if try, found := pump.takeWaiting(b, due, item); found {
 			pump.expire(b, item, try)
-		} else { // an older release has moved it, and knows no deadlines
+		} else { // an older release has moved the try without updating the index
 			pump.Store.Values().Delete(b.Key(record.DeadlineSection, p.FirstDeadline, int64(item)))
 		}
 	}
 }
 
-// findFirstDeadline makes Pass.FirstDeadline exact, and returns the try that has it.
+// findFirstDeadline returns the try with the earliest deadline, and stores that deadline in Pass.FirstDeadline, which is
+// otherwise only a lower bound.
 func (pump Pump) findFirstDeadline(b *record.Batch) (item int, due int64) {
 	from := b.Key(record.DeadlineSection, b.Pass.FirstDeadline)
 	b.Pass.FirstDeadline = 0

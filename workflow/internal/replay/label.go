@@ -7,15 +7,15 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// A label is no step, so each replay sets all labels again, and passes through their earlier values. These must never
-// reach the header. So a call of the function only collects the last value of each name, and the turn stores those at its end.
-// The header keeps the labels that the function does not mention, as after a Restart.
+// Label is not a step, so each replay repeats all earlier calls of it, including those whose values were replaced since. Such
+// outdated values must never reach the run's header. So Label only collects the last value of each name, and the turn stores
+// those at its end. The header keeps the labels that the function has not set, such as those from before a Restart.
 
-// labeling is what a call of the function has asked of the run's labels.
+// labeling collects the calls of Label during one call of the workflow's function.
 type labeling struct {
-	last    []record.Label // in the order in which their names have first come
+	last    []record.Label // the last value of each name, in the order in which the names were first set
 	index   map[string]int // into last
-	removed bool           // it has removed a label that it had set
+	removed bool           // the function has set a label, and removed it again
 
 	unnamed bool   // a label has had no name
 	garbled string // the name of one that was not UTF-8
@@ -55,7 +55,7 @@ func (ls *labeling) set(name, value string) {
 	ls.last = append(ls.last, l)
 }
 
-// storeLabels follows a live call of the function that has used Label.
+// storeLabels writes the collected labels to the header, once the function has stopped or returned.
 func (r *Replay) storeLabels() {
 	ls := r.labels
 	labels := ls.last
@@ -78,8 +78,9 @@ func (r *Replay) storeLabels() {
 	}
 }
 
-// newLabels returns what a call may store that has stopped midway: the names that the run lacks. Its other values may be
-// older than the stored ones. So may those names, if the run has ever removed one.
+// newLabels returns the labels that are safe to store after a replay that has stopped midway, and whose values may therefore
+// be outdated. Those are the labels whose names the header lacks. If the run has ever removed a label, none is safe, since a
+// missing name may be one that the function removes further on.
 func (r *Replay) newLabels() []record.Label {
 	if r.Header.RemovedLabel {
 		return nil

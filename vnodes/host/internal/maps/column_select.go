@@ -8,27 +8,28 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// This file selects owners by their value in a column, in one pass over the records.
+// This file selects owners (the keys to which maps belong) by their value in a column, in one pass over the records.
 //
-// A coverage query must yield keys in order, and records are ordered by the length of their owner's key first. A seek for
-// each key would restore the order, at ten times the cost of reading on. So the owners of each length are a stripe, which
-// is read in steps, and Select merges what the steps have found. Its memory is one step's keys for each length.
+// A coverage query must yield keys in order, but records are sorted by the length of their owner's key first, so "b" comes
+// before "aa". A seek for each key would restore the order, at ten times the cost of a sequential read. Instead, the owners of
+// one length form a stripe, which is in order. Select reads each stripe in steps, and merges the stripes. It keeps only one
+// step's keys in memory for each stripe.
 
 const (
-	// A step ends at the next owner once it has read stepBytes, or has found its share of keys. That share begins small, for
-	// a caller that wants a page, and doubles.
+	// A step ends at the next owner once it has read stepBytes, or has found its share of keys. The share begins small,
+	// since the caller may want only one page, and doubles with each step.
 	stepBytes  = 256 << 10
 	firstShare = 8
 	lastShare  = 128
 
-	// A seek is cheaper than reading on through an owner with more than this, such as a long journal.
+	// After this much of one owner's records, such as a long journal, a seek past them is cheaper than reading on.
 	ownerRecords = 16
 	ownerBytes   = 8 << 10
 )
 
-// Select calls visit with the owners whose value is wanted, in order from the key from on, until visit returns false. It also
-// passes the last owner of each step, wanted or not, so that a long search shows its progress. wanted gets nil for a value
-// that does not parse.
+// Select calls visit with each owner whose value is wanted, in key order and beginning at from, until visit returns false. It
+// also visits the last owner of each step, wanted or not, so that the caller sees how far a long search has come. The function
+// wanted gets nil for a value that does not parse.
 func (c Column) Select(records Records, from []byte, wanted func(value []byte) bool, visit func(owner []byte, wanted bool) bool) error {
 	s := selection{Column: c, records: records, wanted: wanted}
 	if err := s.openStripes(from); err != nil {
@@ -53,7 +54,7 @@ type selection struct {
 	Column
 	records Records
 	wanted  func(value []byte) bool
-	stripes []*stripe // those that have found an owner, ordered by their first
+	stripes []*stripe // those with owners still to visit, sorted by the next such owner
 }
 
 // stripe is the owners whose keys have one length.
@@ -108,7 +109,7 @@ func (s *selection) queue(st *stripe) error {
 	return nil
 }
 
-// step reads on in a stripe. It finds some owner unless it comes to the end.
+// step reads the next part of a stripe. It adds at least one owner to st.found, unless it reaches the stripe's end.
 func (s *selection) step(st *stripe) error {
 	r := stepReader{selection: s, stripe: st}
 	for !r.ended && bytes.HasPrefix(st.next, st.prefix) {

@@ -10,21 +10,23 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// A leader does not look at a task that waits for a worker, a place or its next try. So a task with a deadline has an expiry: a
-// chore that is due at the deadline, and holds the task's address. Put writes it with the task, and Take deletes it with the
-// task. It therefore follows each move, is made anew by a restore, and outlasts no outcome, cancel or purge.
+// A leader does not look at a task that waits for a worker, a concurrency limit or its next try, and would miss its deadline.
+// So a task with a deadline has an expiry: a chore that is due at the deadline, and holds the address of the task's record. Put
+// writes it with the task, and Take deletes it with the task. So it is updated whenever the record moves, a restore recreates
+// it, and it is deleted when the task ends, is cancelled or is purged.
 //
-// An older release takes it for the chore of a map that does not exist, and deletes it when it is due.
+// An older release reads it as the chore of a map that does not exist, and deletes it when it is due. Its body is:
 //
 //	hidden.Prefix | uvarint len, expiryName | rest: the task's address
 const expiryName = hidden.Prefix + "expiry"
 
 var expiryPrefix = wire.AppendString([]byte(hidden.Prefix), expiryName)
 
-// expiryBit is set in the ID of an expiry, which is otherwise its task's. The task may wait in the queue for the same time.
+// expiryBit is set in a task's ID to give the ID of its expiry. Without it, the two records would have the same key if the
+// task's next try were due exactly at its deadline.
 const expiryBit = 1 << 62
 
-// Options returns those of a task's call; the zero value if it has none.
+// Options returns the options that a task was given by With; the zero value if it has none.
 func (c *Call) Options() taskcall.Options { return taskcall.ParseOptions(header.OptionsOf(c.Body)) }
 
 // Deadline returns when the Within of a task ends; false if it has none.
@@ -40,7 +42,7 @@ func (c *Call) Deadline() (time.Time, bool) {
 	return deadline, !deadline.IsZero()
 }
 
-// expiry returns that of c; nil unless c is a task with a deadline that may get another try.
+// expiry returns the expiry of c; nil unless c is a task with a deadline that may get another try.
 func (c *Call) expiry() *Call {
 	deadline, has := c.Deadline()
 	if !has || c.Parked() || c.Envelope().Canceled {
@@ -66,7 +68,7 @@ func (store Store) deleteExpiry(task *Call) {
 	}
 }
 
-// ExpiringKey returns the key of the record of the task whose expiry c is; false if c is another call.
+// ExpiringKey returns the record key of the task that c expires; false if c is not an expiry.
 func (c *Call) ExpiringKey() ([]byte, bool) {
 	if c.Kind != Chore {
 		return nil, false
