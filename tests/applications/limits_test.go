@@ -177,8 +177,8 @@ func TestPermitsPassABrokenLink(t *testing.T) {
 func TestRateIsUsedAndNotExceeded(t *testing.T) {
 	declaredStory(t, 5, node.Config{}, job{Limit: typed.Limit{PerSecond: 100}}, func(t *testing.T, s *taskShop, call job) {
 		var m meter
-		s.spread("a", call, 800, m.takes(50*time.Millisecond))
-		time.Sleep(time.Second)
+		s.spread("a", call, 1100, m.takes(50*time.Millisecond))
+		time.Sleep(4 * time.Second) // the lead of a new cluster moves up to twice, and each new keeper waits for a second
 		m.read()
 		time.Sleep(5 * time.Second)
 		_, calls := m.read()
