@@ -53,7 +53,8 @@ func awaitRest(c *local.Cluster) (share float64, _ error) {
 	const most = 0.1
 	err := local.Eventually("nodes at rest", func() error {
 		cpu, seconds, err := during(c, func() error { time.Sleep(3 * time.Second); return nil })
-		if share = cpu / seconds; err == nil && share > most {
+		share = cpu / seconds
+		if err == nil && share > most {
 			return fmt.Errorf("they use %.2f cores", share)
 		}
 		return err
