@@ -93,7 +93,7 @@ func (p *Permit) planStart() (start, end time.Time) {
 func (p *Permit) keepDistanceFrom(start time.Time) {
 	l := p.limiter
 	g := p.group
-	g.nextStart = later(g.nextStart, start.Add(exactGap(l.desk.rule.PerSecond)))
+	g.nextStart = later(g.nextStart, start.Add(l.desk.rule.distance()))
 	if start.Sub(p.slot) > catchUp && g.nextStart.After(g.nextTry) {
 		l.desk.delay(g, g.nextStart)
 		system.Wake(l.woken)

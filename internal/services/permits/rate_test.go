@@ -14,7 +14,8 @@ import (
 // provider is called by one partition on each node, whose tasks never run out.
 type provider struct {
 	*network
-	steps sync.Map // by node: how long its partition takes to start a try that has a permit
+	steps  sync.Map // by node: how long its partition takes to start a try that has a permit
+	remote bool     // the tries run on workers
 
 	mu    sync.Mutex
 	calls []time.Time
@@ -26,7 +27,7 @@ func (p *provider) serve(limit taskcall.Limit, story func()) {
 	var all sync.WaitGroup
 	for _, id := range testNodes {
 		woken := make(chan struct{}, 1)
-		w := p.broker(id).NewWaiter(testName, Rule{Limit: limit, OnNode: 1000}, woken)
+		w := p.broker(id).NewWaiter(testName, Rule{Limit: limit, OnNode: 1000, Remote: p.remote}, woken)
 		w.Want("", 1e6)
 		all.Go(func() {
 			for {
@@ -126,5 +127,29 @@ func TestSlowStepsCostNoPlaceUnderARate(t *testing.T) {
 		}
 		p.serve(taskcall.Limit{AtOnce: 2, PerSecond: 100}, func() { time.Sleep(3 * time.Second) })
 		p.want(23, 19)
+	})
+}
+
+// If the late try takes a little longer to reach its worker than the next one, they must not begin within one second.
+func TestTryAfterALateOneLeavesRoomForTheWayToAWorker(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, _, _ ring.NodeID) {
+		p := provider{network: n, remote: true}
+		p.serve(taskcall.Limit{PerSecond: 1}, func() {
+			for _, step := range []time.Duration{0, 300 * time.Millisecond, 0} {
+				for _, id := range testNodes {
+					p.steps.Store(id, step)
+				}
+				time.Sleep(4 * time.Second)
+			}
+		})
+		p.want(1, 0)
+		if len(p.calls) < 10 {
+			t.Fatalf("%d calls in 12 s", len(p.calls))
+		}
+		for i, at := range p.calls[1:] {
+			if distance := at.Sub(p.calls[i]); distance < time.Second+5*time.Millisecond {
+				t.Errorf("call %d comes %v after the one before", i+1, distance)
+			}
+		}
 	})
 }

@@ -32,10 +32,21 @@ const (
 )
 
 // gap is the time between two slots of a group.
-func (l *Ledger) gap() time.Duration {
-	exact := exactGap(l.limit.PerSecond)
-	unused := (catchUp + l.trip).Seconds()
-	return exact + time.Duration(unused*float64(min(exact, time.Second)))
+func (l *Ledger) gap() time.Duration { return widenedGap(l.limit.PerSecond, catchUp+l.trip) }
+
+// distance is the least time between the starts of two tries of a group. Tries on workers leave some room, since the
+// second may reach its worker faster than the first. That is less than a gap has, so late tries still catch up.
+func (r Rule) distance() time.Duration {
+	if r.Remote {
+		return widenedGap(r.PerSecond, catchUp/2)
+	}
+	return exactGap(r.PerSecond)
+}
+
+// widenedGap returns the gap that leaves some time unused in each second.
+func widenedGap(perSecond float64, unused time.Duration) time.Duration {
+	exact := exactGap(perSecond)
+	return exact + time.Duration(unused.Seconds()*float64(min(exact, time.Second)))
 }
 
 func exactGap(perSecond float64) time.Duration {
