@@ -2,7 +2,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -49,14 +48,12 @@ const (
 	mostRenders  = 10
 )
 
-var errHostGone = errors.New("the worker that has the file has not compressed it in time")
-
 // compressedSize renders a file and compresses it. A pod takes its files and its queue with it when it is replaced, so the run
 // then begins again on another worker.
 func compressedSize(w *workflow.Run, text string) (size int, err error) {
 	for range mostRenders {
 		size, err = renderAndCompress(w, text)
-		if !errors.Is(err, errHostGone) && !errors.Is(err, tasks.ErrNoFile) {
+		if !errors.Is(err, typed.ErrExpired) && !errors.Is(err, tasks.ErrNoFile) {
 			break
 		}
 	}
@@ -68,12 +65,8 @@ func renderAndCompress(w *workflow.Run, text string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	compress := workflow.Do(w, tasks.Compress.Queue(file.Host), file) // on the machine that has the file
-	if first, err := w.First(compress, w.After(hostPatience)); err != nil || first != compress {
-		compress.Cancel()
-		return 0, cmp.Or(err, errHostGone)
-	}
-	return compress.Wait()
+	compress := tasks.Compress.Queue(file.Host) // on the machine that has the file
+	return workflow.Do(w, compress.With(typed.TaskOptions{Within: hostPatience}), file).Wait()
 }
 
 // logReport stands for a call of a system that takes no idempotency key, such as a mail server.
