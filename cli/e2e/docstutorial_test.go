@@ -98,8 +98,11 @@ func (m *docModule) run(args ...string) string {
 	if err != nil {
 		m.t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
-	return strings.TrimRight(string(out), "\n")
+	return strings.TrimRight(goDownload.ReplaceAllString(string(out), ""), "\n")
 }
+
+// goDownload is a line that the go command prints only if its cache lacks a module.
+var goDownload = regexp.MustCompile(`(?m)^go: downloading .*\n`)
 
 // session is a program of the module that takes commands behind its prompt.
 type session struct {

@@ -36,6 +36,13 @@ var sabotages = []sabotage{
 	{"workers", isLate, outage},
 	{"workflows", isStuck, parking(ordersBook)},
 	{"workflows", isLate, outage},
+	{"branches", isStuck, parking(tripsBook)},
+	{"branches", isLate, outage},
+	{"requests", isDoubled, func(tr *trial) {
+		tr.c.Must(tr.running["requests"].(*counters).buy(tr.t.Context(), tr.c.Node(0), 0)) // the first sale again
+	}},
+	{"options", isStuck, parking(quotesBook)},
+	{"options", isLate, outage},
 	{"memory", isLost, crashAll},
 	{"memory", isStuck, pauseForGood},
 	{"limits", isStuck, parking(limitsService)},
