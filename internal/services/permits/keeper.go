@@ -166,7 +166,7 @@ func (k *keeper) serve(tx store, from ring.NodeID, s *syncing, answer *reply) {
 	now := k.Now()
 	to.account.trip = s.Trip
 	b.ledger.TakeReport(to.account, s.Report, now)
-	k.plan(b, now)
+	k.plan(b, to.account, now)
 	if k.waitOf(b) == 0 {
 		answer.Update = *b.ledger.NextUpdate(to.account, now)
 		answer.TermAge = k.age()
@@ -182,11 +182,11 @@ func (k *keeper) serve(tx store, from ring.NodeID, s *syncing, answer *reply) {
 // age returns the Update.TermAge, which is on the clock of the slots. It is never 0.
 func (k *keeper) age() time.Duration { return max(k.Now().Sub(k.began), 1) }
 
-// plan has the ledger decide who gets the permits that are free.
-func (k *keeper) plan(b *book, now time.Time) {
+// plan has the ledger decide who gets the permits that are free. caller is the desk whose sync is being served, or nil.
+func (k *keeper) plan(b *book, caller *Account, now time.Time) {
 	if k.waitOf(b) == 0 {
 		b.ledger.began = k.slotsFrom
-		b.ledger.Grant(now)
+		b.ledger.grantDuringSync(caller, now)
 	}
 }
 
@@ -209,7 +209,7 @@ func (k *keeper) tend() time.Duration {
 	now := k.Now()
 	for _, b := range k.books {
 		b.writeOffSilent(k.cfg.Stretch(silenceTime))
-		k.plan(b, now)
+		k.plan(b, nil, now)
 		k.nudgeDesks(b, now)
 		if due, ok := b.ledger.NextTimer(); ok && due.After(now) {
 			wait = min(wait, max(due.Sub(now), time.Millisecond))

@@ -19,7 +19,8 @@ const longGap = 250 * time.Millisecond
 // Rule.OnNode. In a single queue, a request that lacks one of these would block all behind it, and scanning all groups
 // after each report is too slow with a group for each tenant. So whatever waits is filed under what it waits for. A
 // group that waits for a time is in timers. A share (one node's demand in one group) that waits for room on its node is
-// in account.crowded, and any other in group.rotation. Both are served round-robin. The invariants are:
+// in account.crowded, and any other in group.rotation. Both are served round-robin, but see nextShare. The
+// invariants are:
 //   - A share is in at most one of those two queues, and only while it wants permits and its node's counts are current.
 //   - The counts of a group and of an account are the sums of their shares. Only set changes them.
 //   - A group is in memory only while it has tasks or a delay.
@@ -37,6 +38,7 @@ type Ledger struct {
 
 	recorded map[string]int // how many records each group has in the home
 	delayed  func(*group)   // is told when a group's pause or slow rate changes; may be nil
+	caller   *Account       // set by grantDuringSync, for nextShare
 }
 
 // group is the tasks that share one limit.
@@ -104,6 +106,13 @@ func (l *Ledger) Grant(now time.Time) {
 	}
 }
 
+// grantDuringSync is Grant while caller waits for a reply.
+func (l *Ledger) grantDuringSync(caller *Account, now time.Time) {
+	l.caller = caller
+	l.Grant(now)
+	l.caller = nil
+}
+
 func (l *Ledger) chooseLimit() {
 	var strictest taskcall.Limit
 	for _, a := range l.accounts {
@@ -150,7 +159,7 @@ func (l *Ledger) serve(g *group, now time.Time) {
 		l.timers.cancel(g)
 		remove(&l.groups, g.name)
 	case !l.full(g) && !g.rotation.empty():
-		s := g.rotation.next()
+		s := l.nextShare(g)
 		if s.hasRoom() {
 			l.permit(s, now)
 		} else {
@@ -158,6 +167,30 @@ func (l *Ledger) serve(g *group, now time.Time) {
 			l.changed.join(g)
 		}
 	}
+}
+
+// nextShare takes the share whose turn it is out of g's rotation.
+//
+// A permit for the caller is committed with the release that has freed it. One for another desk needs a nudge and a second
+// commit, and is unused meanwhile. So the caller goes first while it holds fewer permits than each other desk that waits,
+// which starves none of them. Under a rate it does not, since they compete for start times.
+func (l *Ledger) nextShare(g *group) *share {
+	if l.caller != nil && l.limit.PerSecond == 0 {
+		if s := l.caller.shares[g.name]; g.rotation.has(s) && s.holdsFewest() {
+			g.rotation.leave(s)
+			return s
+		}
+	}
+	return g.rotation.next()
+}
+
+func (s *share) holdsFewest() bool {
+	for other := range s.group.rotation.places {
+		if other != s && other.held <= s.held {
+			return false
+		}
+	}
+	return true
 }
 
 func (l *Ledger) permit(s *share, now time.Time) {

@@ -102,6 +102,32 @@ func TestNodesAreServedRoundRobin(t *testing.T) {
 	m.wantRounds(t, "0a", "1a", "0a", "1a", "0a", "0a")
 }
 
+// Only the first node's tries end, one at a time. The others' hang.
+func TestCallerGetsItsPermitBackAndStarvesNobody(t *testing.T) {
+	m := newModel(3, Rule{Limit: taskcall.Limit{AtOnce: 6}, OnNode: 10})
+	caller := m.sites[0]
+	endTries := func(n int) (started []string) {
+		for range n {
+			caller.release(caller.running[0])
+			caller.running = caller.running[1:]
+			m.exchange()
+			m.ledger.grantDuringSync(m.ledger.Account(caller.id), m.now)
+			started = append(started, m.round()...)
+		}
+		return started
+	}
+	caller.wait("a", 100)
+	m.sites[1].wait("a", 100)
+	m.round()
+	if got, want := endTries(3), []string{"0a", "0a", "0a"}; !slices.Equal(got, want) {
+		t.Errorf("of two nodes with equal shares, %q have started, want %q", got, want)
+	}
+	m.sites[2].wait("a", 100)
+	if got := endTries(3); !slices.Contains(got, "2a") {
+		t.Errorf("a node without permits waits while %q start", got)
+	}
+}
+
 func TestGroupsAreServedRoundRobinOnAFullNode(t *testing.T) {
 	m := newModel(1, Rule{Limit: taskcall.Limit{AtOnce: 5}, OnNode: 1})
 	m.exchange()
