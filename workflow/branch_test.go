@@ -1,6 +1,7 @@
 package workflow_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
 
@@ -200,6 +202,41 @@ func TestLastingCancelStopsABranchThatHasAnEarlierEvent(t *testing.T) {
 			t.Errorf("the run has taken %+v", steps)
 		}
 	}, release(true))
+}
+
+// The function has got the cancel in Each, which still waits for its task. Meanwhile a branch comes to a wait.
+func TestBranchMayWaitWhileALastingCancelStopsABatch(t *testing.T) {
+	slowToStop := nap.By(func(context.Context, typed.Run, int) (int, error) {
+		time.Sleep(8 * time.Second)
+		return 1, nil
+	})
+	for name, work := range map[string]func(*workflow.Run) error{
+		"for a step": func(w *workflow.Run) error {
+			later := w.After(time.Hour)
+			return errors.Join(sleep(w, 3), later.Err())
+		},
+		"in Until": func(w *workflow.Run) error {
+			return errors.Join(sleep(w, 3), w.Until(func() bool { return false }))
+		},
+		"in its Undo": func(w *workflow.Run) error { return errors.Join(sleep(w, 3), errGivenUp) },
+	} {
+		fn := func(w *workflow.Run, _ int) (int, error) {
+			_ = books(w, 1)
+			branch(w, "work", func() error { return errors.Join(books(w, 2), work(w)) })
+			_, err := workflow.Each(w, nap, []int{1}, workflow.Pace{})
+			return 0, err
+		}
+		t.Run(name, func(t *testing.T) {
+			eachWay(t, stopping(job), fn, func(_ *testing.T, s story) {
+				s.startJob(0, nil)
+				time.Sleep(time.Second)
+				s.do(job.Cancel, "job")
+				time.Sleep(time.Minute)
+				s.wantJobIs(workflow.Canceled)
+				s.wantNotes("job", 1, 2, -2, -1)
+			}, slowToStop)
+		})
+	}
 }
 
 func TestLastingCancelDuringTheLastCompensationUndoesTheRun(t *testing.T) {

@@ -18,8 +18,11 @@ import (
 
 // isStopping reports whether this call has passed a lasting cancel, and has yet to begin its Undo functions. Such a
 // cancel is always the run's last.
+//
+// It is false in a branch, which may run while the function waits for its cancelled batch. A branch that was unwound there
+// would never end. It gets no new step instead (see hasPlace), and undoAll cancels it.
 func (r *Replay) isStopping() bool {
-	return r.cancelsSeen > len(r.Header.Course.CanceledBefore) && r.Header.HasLastingCancel() && !r.Undoing
+	return r.cancelsSeen > len(r.Header.Course.CanceledBefore) && r.Header.HasLastingCancel() && !r.Undoing && r.inBranch() == nil
 }
 
 // cancelWillLast is Header.CancelWillLast for a call of the function.
