@@ -482,6 +482,39 @@ func TestMistakesInBranchesHoldTheRun(t *testing.T) {
 	}
 }
 
+func TestLockedThreadDoesNotEndTheProcess(t *testing.T) {
+	locked := func(fn func() error) error {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		return fn()
+	}
+	for name, fn := range map[string]func(w *workflow.Run, naps func() error) error{
+		"a branch waits": func(w *workflow.Run, naps func() error) error {
+			return branch(w, "naps", func() error { return locked(naps) }).Err()
+		},
+		"the function waits": func(w *workflow.Run, naps func() error) error { return locked(branch(w, "naps", naps).Err) },
+		"the function begins a branch": func(w *workflow.Run, naps func() error) error {
+			return locked(func() error { return branch(w, "naps", naps).Err() })
+		},
+		"a branch ends": func(w *workflow.Run, naps func() error) error {
+			return branch(w, "naps", func() error {
+				defer runtime.LockOSThread()
+				return naps()
+			}).Err()
+		},
+		"the function ends": func(w *workflow.Run, naps func() error) error {
+			defer runtime.LockOSThread()
+			return branch(w, "naps", naps).Err()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ends(t, func(w *workflow.Run, _ int) (int, error) {
+				return 7, fn(w, func() error { return sleep(w, 1) })
+			}, 7, nil)
+		})
+	}
+}
+
 func TestUntilWithoutABranchHoldsTheRun(t *testing.T) {
 	fn := func(w *workflow.Run, n int) (int, error) { return 7, w.Until(func() bool { return n == 1 }) }
 	tell(t, 1, fn, func(_ *testing.T, s story) {

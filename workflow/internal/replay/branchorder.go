@@ -129,10 +129,12 @@ func (r *Replay) park(w wait, try func()) error {
 }
 
 func (r *Replay) letOthersRun(b *branch) {
-	switch {
-	case b.isRoot():
+	if b.isRoot() {
 		r.runOthers()
-	case !b.yield(struct{}{}):
+		return
+	}
+	unlockThread()
+	if !b.yield(struct{}{}) {
 		panic(unwinding{})
 	}
 }
