@@ -235,3 +235,26 @@ func TestDistantWorkerRunsPacedTries(t *testing.T) {
 		s.wantDone(20*time.Second, s.start("k", 10))
 	})
 }
+
+// One node runs a long try, and another has a backlog of short ones, which it could pass its permit to for ever.
+func TestLongTryDoesNotStarveTheOtherTasksOfItsNode(t *testing.T) {
+	onNodes(t, 3, job{Limit: typed.Limit{AtOnce: 2}}, func(s *shop) {
+		s.order("long", order{})
+		s.awaitRunning(1)
+		var beside, elsewhere []string
+		busy := s.Others(s.LeaderOf(service, "", "long"))[0]
+		for i := 0; len(elsewhere) < 60; i++ {
+			switch key := fmt.Sprint("k", i); s.LeaderOf(service, "", key) {
+			case busy:
+				elsewhere = append(elsewhere, key)
+			case s.LeaderOf(service, "", "long"):
+				beside = append(beside, key)
+			}
+		}
+		for _, key := range elsewhere {
+			s.order(key, order{Args: "1s"})
+		}
+		s.wantStart(5*time.Second, beside[0])
+		s.wantPeak(2)
+	})
+}

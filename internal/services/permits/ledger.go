@@ -48,6 +48,7 @@ type group struct {
 	wanted, held int
 	unsent       int          // how many of the held permits are granted, but not yet sent or recorded
 	rotation     line[*share] // the shares that want a permit, in round-robin order, except those in account.crowded
+	passed       int          // how often nextShare has passed over the first of rotation
 	newest       *share       // the share that has got the group's latest permit
 
 	lead     time.Duration // how long before its start time a permit is granted: see slot.go
@@ -172,15 +173,20 @@ func (l *Ledger) serve(g *group, now time.Time) {
 // nextShare takes the share whose turn it is out of g's rotation.
 //
 // A permit for the caller is committed with the release that has freed it. One for another desk needs a nudge and a second
-// commit, and is unused meanwhile. So the caller goes first while it holds fewer permits than each other desk that waits,
-// which starves none of them. Under a rate it does not, since they compete for start times.
+// commit, and is unused meanwhile. So the caller goes first while it holds fewer permits than each other desk that waits.
+// Under a rate it does not, since they compete for start times.
+//
+// The first in line is passed over at most Limit.AtOnce times. Otherwise a desk whose permits serve long tries would start
+// none of its other tasks while the caller has a backlog.
 func (l *Ledger) nextShare(g *group) *share {
-	if l.caller != nil && l.limit.PerSecond == 0 {
-		if s := l.caller.shares[g.name]; g.rotation.has(s) && s.holdsFewest() {
+	if l.caller != nil && l.limit.PerSecond == 0 && g.passed < l.limit.AtOnce {
+		if s := l.caller.shares[g.name]; g.rotation.has(s) && s != g.rotation.first() && s.holdsFewest() {
+			g.passed++
 			g.rotation.leave(s)
 			return s
 		}
 	}
+	g.passed = 0
 	return g.rotation.next()
 }
 

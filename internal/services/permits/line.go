@@ -27,9 +27,12 @@ func (l *line[T]) leave(v T) {
 	remove(&l.places, v)
 }
 
+// first returns the first value. l is not empty.
+func (l *line[T]) first() T { return l.order.Front().Value.(T) }
+
 // next takes the first value out. l is not empty.
 func (l *line[T]) next() T {
-	v := l.order.Front().Value.(T)
+	v := l.first()
 	l.leave(v)
 	return v
 }
