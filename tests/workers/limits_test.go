@@ -258,3 +258,31 @@ func TestLongTryDoesNotStarveTheOtherTasksOfItsNode(t *testing.T) {
 		s.wantPeak(2)
 	})
 }
+
+// The worker leaves the Heartbeat to the nodes, and is cut off before it gets their verdict. Its lease lets it go on.
+func TestPermitOutlastsTheLeaseOfAWorkerThatHasMissedItsCancel(t *testing.T) {
+	task := job{Limit: typed.Limit{AtOnce: 1}, Heartbeat: 3 * time.Second, WorkerTimeout: 2 * time.Minute}
+	for name, returns := range map[string]bool{"it stays away": false, "it returns": true} {
+		t.Run(name, func(t *testing.T) {
+			story(t, 1, task, func(s *shop) {
+				handle := s.fetch("k")
+				time.Sleep(time.Second)
+				s.report(handle, `,"beat":""`, 200, `"run"`, `"lease_ms":110000`)
+				time.Sleep(4 * time.Second)
+				s.report(handle, "", 200, `"cancel"`)
+				s.worker(worker.Config{}, s.takes(0))
+				s.order("next", order{Args: "next"})
+				time.Sleep(time.Minute)
+				s.wantCalls(0)
+				if returns {
+					s.report(handle, `,"error":{"message":"stopped"}`, 200, `"done"`)
+					s.want(time.Second, "next", "ok next")
+					return
+				}
+				time.Sleep(46 * time.Second)
+				s.wantCalls(0)
+				s.want(40*time.Second, "next", "ok next")
+			})
+		})
+	}
+}

@@ -271,8 +271,13 @@ func (s *standIn) adopt(t *taskTry) {
 
 // awaitWorker waits for the end of the try. A function that ignores its cancel delays the next try only for a grace period.
 // But the task's failure handler must not race with the function, so it waits longer, as for a straggler on a node.
+//
+// A worker that has not heard of its cancel may go on until its lease ends. Unlike a time limit, a Heartbeat does not shorten that.
 func (s *standIn) awaitWorker(t *taskTry) exchange.Ending {
 	e := s.link.Await(t.r.Tries.Ctx, t.detached, t.r.Handlers.Grace()+work.ReportEvery)
+	if _, silent := errors.AsType[*taskcall.SilenceError](e.Stopped); silent && e.Unaware {
+		e = s.link.Await(t.r.Tries.Ctx, t.detached, s.timeout)
+	}
 	if e.How != exchange.Stuck {
 		return e
 	}
