@@ -22,6 +22,8 @@ const (
 
 	// minPause keeps a task that always fails from filling its partition's log.
 	minPause = 10 * time.Millisecond
+	// longestPause ends well before Forever does, so that no pause makes such a task run out of time.
+	longestPause = Forever / 2
 	// patience is the longest pause that another system can ask for. Without Retry.For it is also for how long such
 	// pauses cost no try.
 	patience = 24 * time.Hour
@@ -174,7 +176,7 @@ func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
 func (r Retry) pauseAfter(attempt int) time.Duration {
 	growth := math.Pow(cmp.Or(r.Factor, defaultFactor), float64(attempt-1))
 	pause := float64(cmp.Or(r.FirstPause, defaultFirstPause)) * growth
-	return time.Duration(min(pause, float64(Forever)))
+	return time.Duration(min(pause, float64(longestPause)))
 }
 
 func (r Retry) maxPause() time.Duration {

@@ -84,3 +84,11 @@ func TestImpossiblePausesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestForeverOutlastsTheLongestPause(t *testing.T) {
+	for _, r := range []Retry{{For: Forever, FirstPause: math.MaxInt64}, {For: Forever, MaxPause: Forever, Factor: 1e30}} {
+		if next := r.After(errors.New("down"), 2, time.Hour); next == nil || next.Pause < 365*24*time.Hour {
+			t.Errorf("%+v goes on with %+v", r, next)
+		}
+	}
+}
