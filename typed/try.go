@@ -155,15 +155,29 @@ func (f *Method) runTry(ctx context.Context, run Run, policy *taskcall.Policy, t
 	if crowded != nil {
 		return crowded, nil
 	}
-	if host, isTask := taskcall.TryOf(ctx); isTask && wait > 0 {
-		host.Postpone(wait)
-	}
-	if wait > 0 && !system.Sleep(ctx, wait) {
-		return nil, ctx.Err()
+	if wait > 0 {
+		if err := awaitGap(ctx, wait); err != nil {
+			return nil, err
+		}
 	}
 	run.Attempt = try.Attempt
 	answer, err := f.runWithTimeout(ctx, run, policy, e, args)
 	return answer, failureOfTry(err)
+}
+
+// awaitGap waits for the start that space has reserved. It fails if the try is cancelled meanwhile, or its Within ends.
+func awaitGap(ctx context.Context, wait time.Duration) error {
+	host, isTask := taskcall.TryOf(ctx)
+	if isTask {
+		host.Postpone(wait)
+	}
+	if !system.Sleep(ctx, wait) {
+		return ctx.Err()
+	}
+	if node, ok := host.(taskcall.OnNode); ok {
+		return node.CheckDeadline()
+	}
+	return nil
 }
 
 // failureOfTry returns the error of a function as the node is to see it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -115,4 +116,34 @@ func TestLongestRetryForDoesNotEndAnItem(t *testing.T) {
 		s.start("a", 0)
 		s.wantResult("a", 6, nil)
 	}, grouped.By(failsOnce))
+}
+
+// A node holds back the tries of a paced batch to space them out. While the service is paused, no expiry cancels that wait.
+func TestNoTryStartsAfterItsWithinHasEndedInTheWaitForItsPace(t *testing.T) {
+	const within = 30 * time.Millisecond
+	var tries atomic.Int64
+	onTry := func(context.Context, typed.Run, int) (int, error) {
+		tries.Add(1)
+		return 0, nil
+	}
+	countsExpired := func(w *workflow.Run, _ int) (expired int, _ error) {
+		outcomes, err := workflow.Each(w, export.With(options{Within: within}), upTo(5), workflow.Pace{AtOnce: 5, PerSecond: 50})
+		for _, o := range outcomes {
+			if errors.Is(o.Err, typed.ErrExpired) {
+				expired++
+			}
+		}
+		return expired, err
+	}
+	tell(t, 1, countsExpired, func(t *testing.T, s story) {
+		time.Sleep(5 * time.Second) // a new leader starts no tasks at first
+		s.start("a", 0)
+		time.Sleep(5 * time.Millisecond)
+		s.pause(true)
+		s.pause(false)
+		if n := tries.Load(); n != 2 {
+			t.Fatalf("%d tries have started, but only those after 0 and 20 ms are in time", n)
+		}
+		s.wantResult("a", 3, nil)
+	}, export.By(onTry))
 }

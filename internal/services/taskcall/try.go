@@ -92,6 +92,8 @@ type Try interface {
 type OnNode interface {
 	// Process is equal for the tries that one node runs between its start and its end.
 	Process() any
+	// CheckDeadline returns the task's failure if its Within has ended. A try that has waited after Postpone must call it.
+	CheckDeadline() error
 }
 
 // OnWorker is a Try that runs on a worker.

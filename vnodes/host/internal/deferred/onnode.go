@@ -108,6 +108,14 @@ func (onNode) store(t *taskTry, _ how, o *tasks.Outcome) {
 // Process implements taskcall.OnNode.
 func (t *taskTry) Process() any { return t.r.Handlers }
 
+// CheckDeadline implements taskcall.OnNode.
+func (t *taskTry) CheckDeadline() error {
+	if !t.isPastDeadline() {
+		return nil
+	}
+	return taskcall.Expired(t.call.Options().Within, t.call.Error)
+}
+
 // callFunction calls runTask, and marks the try as executing in the node's table meanwhile.
 func (t *taskTry) callFunction(user vnodes.Tasker) ([]byte, error) {
 	return t.r.Tries.Execute(t.entry, func() ([]byte, error) { return t.runTask(user) })

@@ -155,9 +155,13 @@ func (t *taskTry) counts(store calls.Store) bool { return t.executor.counts(t, s
 // missesDeadline is called just before the function would start, since the task's expiry may run late. It reports whether the
 // task's Within has ended, and then makes the try overdue.
 func (t *taskTry) missesDeadline() bool {
-	deadline, has := t.call.Deadline()
-	t.overdue = has && !t.r.Now().Before(deadline)
+	t.overdue = t.isPastDeadline()
 	return t.overdue
+}
+
+func (t *taskTry) isPastDeadline() bool {
+	deadline, has := t.call.Deadline()
+	return has && !t.r.Now().Before(deadline)
 }
 
 // hasRunFor reports whether the function has started, at least d ago.
