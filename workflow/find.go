@@ -17,7 +17,7 @@ import (
 //	w.Label("customer", order.Customer)
 //
 // Label is not a step, so you can add it to a function that has open runs. Labels are stored when the function next waits or
-// returns, so those set before its first wait exist when [Workflow.Start] returns. They stay through a Restart or a retry, and
+// returns, so those set before its first step exist when [Workflow.Start] returns. They stay through a Restart or a retry, and
 // are deleted with the run. Children do not inherit them, and end users do not see them.
 //
 // A name is silently truncated to 64 bytes and a value to 255, in searches too. A run has at most 16 labels. A 17th label, or
