@@ -219,7 +219,7 @@ func (g *group) barrier(ctx context.Context) (barrier, error) {
 				g.wantLeader(g.uptime()) // campaign here too: the replica asked next would wait for an election that its disk may prevent
 			}
 		})
-		for hop := 0; err != nil && hop < 2; hop++ {
+		for hop := 0; err != nil && len(members) > 0 && hop < 2; hop++ { // a service that was removed meanwhile has none
 			next := members[try%len(members)].Node
 			if e := env.AsError(err); e.Code == wire.NotLeader && e.Message != "" {
 				next = ring.NodeID(e.Message)
