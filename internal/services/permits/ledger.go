@@ -174,7 +174,7 @@ func (l *Ledger) serve(g *group, now time.Time) {
 //
 // A permit for the caller is committed with the release that has freed it. One for another desk needs a nudge and a second
 // commit, and is unused meanwhile. So the caller goes first while it holds fewer permits than each other desk that waits.
-// Under a rate it does not, since they compete for start times.
+// Under a rate it does not, since it would then get more than its share of the start times.
 //
 // The first in line is passed over at most Limit.AtOnce times. Otherwise a desk whose permits serve long tries would start
 // none of its other tasks while the caller has a backlog.

@@ -35,7 +35,7 @@ const (
 func (l *Ledger) gap() time.Duration { return widenedGap(l.limit.PerSecond, catchUp+l.trip) }
 
 // distance is the least time between the starts of two tries of a group. Tries on workers leave some room, since the
-// second may reach its worker faster than the first. That is less than a gap has, so late tries still catch up.
+// second may reach its worker faster than the first. Ledger.gap leaves more room, so late tries still catch up.
 func (r Rule) distance() time.Duration {
 	if r.Remote {
 		return widenedGap(r.PerSecond, catchUp/2)
