@@ -56,3 +56,12 @@ var everybody = []ring.NodeID{"a", "b", "c"}
 
 // Ticks counts the ticks of all groups of a node.
 func Ticks(slots *slot.Table) int64 { return slots.Logs.(*Groups).counts.ticks.Load() }
+
+// OpenBarrier opens a slot's group as a transfer does, and returns a function that asks it for a barrier.
+func OpenBarrier(ctx context.Context, slots *slot.Table, svc *service.Service, p ring.Partition) (func() error, error) {
+	g, err := slots.Logs.(*Groups).openGroup(ctx, svc, p)
+	return func() error {
+		_, err := g.barrier(ctx)
+		return err
+	}, err
+}
