@@ -59,10 +59,7 @@ func TestLimitsHoldThroughAnUpgradeAndARollback(t *testing.T) {
 	awaitUse()
 
 	deploy(this, "--hold", "task-limits=1")
-	s.until("a rollback is safe", func() error {
-		_, err := s.tryRingcore("cluster", "rollback-check")
-		return err
-	})
+	s.awaitSafeRollback()
 	deploy(released)
 	deploy(this)
 	s.awaitRecords()
@@ -76,6 +73,14 @@ func (s *site) awaitRecords() {
 	s.until("permits are records", func() error {
 		_, err := s.tryRingcore("cluster", "rollback-check")
 		return says(fmt.Sprint(err), "task-limits=1")
+	})
+}
+
+func (s *site) awaitSafeRollback() {
+	s.t.Helper()
+	s.until("a rollback is safe", func() error {
+		_, err := s.tryRingcore("cluster", "rollback-check")
+		return err
 	})
 }
 

@@ -75,8 +75,8 @@ func TestWorkersServeTheLastReleaseAndThisOneAtOnce(t *testing.T) {
 			}
 		})
 	}
-	deploy := func(program string) {
-		s.programs["ringcore"] = program
+	deploy := func(program string, flags ...string) {
+		s.programs["ringcore"], s.flags = program, flags
 		for i := range s.nodes {
 			s.restart(i)
 			enough := runs.Load() + 200
@@ -89,7 +89,8 @@ func TestWorkersServeTheLastReleaseAndThisOneAtOnce(t *testing.T) {
 		}
 	}
 	deploy("")
-	s.ringcore("cluster", "rollback-check")
+	deploy("", "--hold", "task-limits=1") // the program has a task with a Limit
+	s.awaitSafeRollback()
 	deploy(released)
 	endLoad()
 	callers.Wait()
