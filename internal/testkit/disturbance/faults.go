@@ -23,7 +23,7 @@ var publicFaults = []Row{
 		_ = s.c.TryStop(s.victim) // its disk may be failing
 	}},
 	{Name: "pause", Kind: Pauses, Hits: AnyNode, Reach: Fails, Splits: true, begin: func(s *scene) { s.c.Pause(s.victim) }},
-	badLinks("isolation", Fails, func(s *scene) { s.c.Isolate(s.victim) }),
+	badLinks("isolation", Fails, linksOf(sim.Link{Broken: true}, sim.Link{Broken: true})),
 	badLinks("no connections in", Fails, linksOf(sim.Link{Firewall: true}, sim.Link{})),
 	badLinks("no connections out", Hinders, linksOf(sim.Link{}, sim.Link{Firewall: true})),
 	badLinks("no packets in", Fails, linksOf(sim.Link{Broken: true}, sim.Link{})),
@@ -138,14 +138,7 @@ func lowCapacity(r *rand.Rand) sim.Capacity {
 
 // linksOf is a fault of all links to the victim, and of all from it.
 func linksOf(in, out sim.Link) func(*scene) {
-	return func(s *scene) {
-		c, victim := s.c, s.victim
-		for _, other := range c.Others(victim) {
-			c.World().SetLink(c.Machine(other), c.Machine(victim), in)
-			c.World().SetLink(c.Machine(victim), c.Machine(other), out)
-		}
-		c.Logf("links to %s: %v; from it: %v", victim.Name(), in, out)
-	}
+	return func(s *scene) { s.c.SetLinksOf(s.victim, in, out) }
 }
 
 func oneLink(disconnect func(c *testcluster.Cluster, a, b *node.Node)) func(*scene) {

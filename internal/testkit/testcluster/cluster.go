@@ -69,6 +69,8 @@ type Cluster struct {
 	other     bool             // it is a result of Site, and shares the timeline
 	authority string           // see Authority; empty until it is needed
 	requested map[string]bool  // see Requested
+
+	linksOf map[*sim.Machine]linkPair // see SetLinksOf; guarded by mu
 }
 
 // Simulate runs story in virtual time, with a settled cluster of n nodes; n may be 0. Each node has a machine of

@@ -91,6 +91,37 @@ func (c *Cluster) SetLink(from, to *node.Node, l sim.Link) {
 	c.World().SetLink(c.Machine(from), c.Machine(to), l)
 }
 
+// linkPair is the link to a machine, and the link from it.
+type linkPair struct{ in, out sim.Link }
+
+// SetLinksOf changes the links to and from a node, as a fault of its own machine would. That includes the links with nodes that are
+// added before the next Heal or Split.
+func (c *Cluster) SetLinksOf(n *node.Node, in, out sim.Link) {
+	c.t.Helper()
+	world, machine := c.World(), c.Machine(n)
+	for _, other := range c.Others(n) {
+		world.SetLink(c.Machine(other), machine, in)
+		world.SetLink(machine, c.Machine(other), out)
+	}
+	c.Logf("links to %s: %v; from it: %v", n.Name(), in, out)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.linksOf == nil {
+		c.linksOf = make(map[*sim.Machine]linkPair)
+	}
+	c.linksOf[machine] = linkPair{in, out}
+}
+
+// connectNew extends the faults of SetLinksOf to the machine of a new node.
+func (c *Cluster) connectNew(added *sim.Machine) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for machine, links := range c.linksOf {
+		c.world.SetLink(added, machine, links.in)
+		c.world.SetLink(machine, added, links.out)
+	}
+}
+
 // Cut loses all packets between two nodes.
 func (c *Cluster) Cut(a, b *node.Node) {
 	c.t.Helper()
@@ -126,6 +157,7 @@ func (c *Cluster) Split(side ...*node.Node) {
 	c.Logf("split %v from the others", names)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	clear(c.linksOf)
 	for a, from := range c.hosts {
 		for b, to := range c.hosts {
 			world.SetLink(from.machine, to.machine, sim.Link{Broken: slices.Contains(names, a) != slices.Contains(names, b)})
@@ -152,6 +184,9 @@ func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.Logf("heal")
 	c.World().Heal()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.linksOf)
 }
 
 // Recover heals all faults, and restarts those of the nodes that are down.

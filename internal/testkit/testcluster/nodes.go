@@ -127,6 +127,7 @@ func (c *Cluster) openNew(opts []Option) (*node.Node, error) {
 	if c.world != nil {
 		h.machine = c.world.NewMachine(h.spec.Name)
 		h.machine.MoveTo(place)
+		c.connectNew(h.machine)
 		if h.spec.zoned {
 			h.spec.Zone = cmp.Or(h.spec.Zone, ZoneOf(place))
 		}
