@@ -221,6 +221,7 @@ func TestScanFindsEachKeyOnceWhateverItsLengthAndSize(t *testing.T) {
 
 // Each header that is decoded allocates.
 func TestSearchDecodesOnlyRunsThatMayMatch(t *testing.T) {
+	testenv.NeedsPools(t)
 	tell(t, 1, labelsAndActs, func(t *testing.T, s story) {
 		const runs = 2000
 		s.start("rare", 1)

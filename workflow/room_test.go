@@ -72,6 +72,7 @@ func fanOutWaitsForRoom(t *testing.T, begin func(*workflow.Run, typed.Task[[]byt
 // Tasks under a Limit count against their group, and not against the command that they descend from.
 func TestFanOutUnderALimitWaitsForRoomInItsOwnGroup(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	type file struct {
 		Tenant int
 		Data   string

@@ -24,6 +24,15 @@ func SlowUnderRace(t *testing.T) {
 	}
 }
 
+// NeedsPools leaves a test out under the race detector, which has sync.Pool drop items at random. It is for tests that count
+// allocations closely.
+func NeedsPools(t *testing.T) {
+	t.Helper()
+	if raceDetector {
+		t.Skip("sync.Pool drops items under the race detector: make test-all runs it")
+	}
+}
+
 // RunSimulations is the TestMain of a package of simulations. The short suite leaves such a package out.
 func RunSimulations(m *testing.M) {
 	flag.Parse()
