@@ -3,8 +3,10 @@ package workflow
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
@@ -75,7 +77,8 @@ func (q Request[A, R]) outcome() typed.Query[ticketed, wholeOutcome[R]] {
 }
 
 // Do stores the request for the open run under key, and waits for the function's reply. It keeps waiting while the run is held or
-// the cluster is unavailable, until ctx ends. The request then stays, so use [Request.Once] if you may repeat the call.
+// the cluster is unavailable, until ctx ends. If something else ends the wait, such as the stop of the caller's node, Do returns
+// ringcore.ErrMaybe. In both cases the request stays, so use [Request.Once] if you may repeat the call.
 //
 // An error of the reply is returned as a *typed.Problem. If the run ends without replying, however it ends, Do returns
 // [ErrNoReply]. No other run of the key gets the request.
@@ -94,12 +97,22 @@ func (q Request[A, R]) Do(ctx context.Context, on typed.Caller, key string, args
 		if err == nil && o.Ended {
 			return typed.Answer[R]{Value: *cmp.Or(o.Value, &result), Problem: o.Problem}.Result()
 		}
-		if err != nil && !transient(err) {
-			return result, err
-		}
 		last = err
+		if err != nil && !transient(err) {
+			break
+		}
 	}
-	return result, cmp.Or(ctx.Err(), last, ringcore.ErrUnavailable)
+	return result, cmp.Or(ctx.Err(), unanswered(last))
+}
+
+// unanswered returns the error for a stored request whose wait has ended with cause. Most codes would tell the caller that the
+// call has had no effect, so the cause appears only as text.
+func unanswered(cause error) error {
+	if errors.Is(cause, ringcore.ErrNotFound) { // the request was removed
+		return cause
+	}
+	return wire.Errorf(wire.Maybe, "the request is stored, but the wait for its reply has ended (%v): repeat the call only with the same idempotency key",
+		cmp.Or(cause, ringcore.ErrUnavailable))
 }
 
 // Next is a step that receives one request. Like [Signal.Next], it takes the oldest unread one only when you wait for the step,

@@ -229,6 +229,23 @@ func TestPurgeOrRestoreThatRemovesARequestEndsItsWait(t *testing.T) {
 	}, job.By(readsOneRequest), addTo)
 }
 
+// After ErrClosed or ErrNotSupported, a caller would think that nothing has happened, and ask another node.
+func TestWaitThatEndsAfterTheRequestWasStoredGivesMaybe(t *testing.T) {
+	for name, endWait := range map[string]func(story){
+		"the node stops":          func(s story) { s.Stop(s.Node(0)) },
+		"the declaration is gone": func(s story) { s.deploy(s.Nodes()[1:], job.By(readsOne)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 3, readsOne, func(t *testing.T, s story) {
+				s.startJob(0, nil)
+				waiting := s.ask(addTo, 1)
+				endWait(s)
+				s.wantReply(waiting, 0, ringcore.ErrMaybe)
+			}, job.By(readsOne), addTo)
+		})
+	}
+}
+
 func TestRestartAnswersReadRequestsAndKeepsUnreadOnes(t *testing.T) {
 	eachWay(t, job, readsOneRequest, func(_ *testing.T, s story) {
 		s.startJob(0, nil)

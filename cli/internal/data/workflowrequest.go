@@ -103,7 +103,7 @@ func (a *app) printReply(ctx context.Context, w workflows, name, key string, tic
 	})
 	switch {
 	case err != nil:
-		return err
+		return fmt.Errorf("the request was stored, but the wait for its reply has ended: %w", err)
 	case outcome.Problem != nil:
 		return base.Failf(base.ExitFailed, "ringcore workflow show prints the run's steps",
 			"the request has failed: %s %q", outcome.Problem.Code, outcome.Problem.Detail)

@@ -44,7 +44,7 @@ func TestWorkflowRequestWaitsForTheReply(t *testing.T) {
 		s.exits(base.ExitUsage, "workflow request tills add a seven", "no JSON")
 
 		const slow, check = "workflow request tills add a 60 --idempotency-key slow", "cluster rollback-check --to 9"
-		s.exits(base.ExitTimeout, slow+" --timeout 5s", "has not replied within 5s")
+		s.exits(base.ExitTimeout, slow+" --timeout 5s", "the request was stored, but the wait for its reply has ended: the run has not replied within 5s")
 		s.exits(base.ExitRefused, check, "workflow-executions: release 9 cannot handle 1 of")
 		s.ok(slow, "100")
 		s.ok(check, "is possible")
