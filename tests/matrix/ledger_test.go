@@ -151,7 +151,7 @@ func (l *ledger) judge(s standards, cs *complaints) {
 			cs.add(isDoubled, "%s %d has happened %d times", l.what, number, len(o.effects))
 		case len(o.effects) == 0:
 		case o.answer == refused:
-			cs.add(isWrong, "%s %d was refused, and has happened", l.what, number)
+			cs.add(isWrong, "%s %d, due at %s, has happened although it was refused with: %v", l.what, number, clock(o.due), o.err)
 		case o.answer == acknowledged && o.effects[0].Sub(o.due) > s.allowance(number, o.due):
 			cs.add(isLate, "%s %d, due at %s, has taken %v; %s", l.what, number, clock(o.due), o.effects[0].Sub(o.due).Round(time.Second), s.said)
 		}
