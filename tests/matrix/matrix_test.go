@@ -16,7 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// pairsPerRun is how many of the pairs take about an hour on two cores.
+// pairsPerRun is how many of the pairs take about two hours on two cores.
 const pairsPerRun = 2400
 
 // TestMatrix is make soak NAME=matrix. It runs each cell in a process of its own, so that a crash ends only that cell.
