@@ -109,7 +109,8 @@ type Written interface {
 type Caller interface {
 	// Forsaken reports whether a blind command is abandoned and must not run, because it and newer
 	// commands may have run elsewhere. The vnode asks after stamping the writes, so a later stall
-	// cannot give them a newer stamp.
+	// cannot give them a newer stamp. A command of WhileLeading for its own vnode is abandoned when
+	// that call ends, and the vnode asks before it runs one.
 	Forsaken() bool
 }
 

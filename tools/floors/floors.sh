@@ -26,7 +26,7 @@ never() { report "$3" < <(grep -E "^$1 ($2)$" <<<"$deps"); }
 door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2) "); }
 
 pure='ringcore/(metadata/ring|internal/(admission|waiting)|dataplane/wire|vnodes/kv/codec)'
-floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|membercaps|memory|network|tracing|platform/(backlog|fact|outbox|roundtrip|system)|waiting/classify|services/(follow|header|slowcall)|kv/(kvcall|feedera))|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
+floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|membercaps|memory|network|tracing|platform/(backlog|fact|outbox|roundtrip|system)|waiting/classify|services/(follow|header|pinned|slowcall)|kv/(kvcall|feedera))|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 # net/netip only parses, and wire only compares errors with context.DeadlineExceeded.
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(

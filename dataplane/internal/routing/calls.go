@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/pinned"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -49,6 +50,9 @@ func (r *Router) single(ctx context.Context, op wire.Op, service string, call wi
 	}
 	w := r.newWindow(ctx, op, service, []wire.Call{call})
 	w.restored = p
+	if mark, ok := ctx.(pinned.Context); ok {
+		w.tenure = mark.Tenure
+	}
 	w.account = nil // the caller accounts for a single reply
 	w.run(0, work)
 	w.wait(ctx)

@@ -74,7 +74,7 @@ func (o *ownReplica) Reply(code wire.Code, epoch uint64, body []byte) {
 // askReplica forwards to the node in slot i if that is worth a try, else to the next one, else ends
 // the round.
 func (o *operation) askReplica(i int) {
-	if i < 0 || o.tried&(1<<i) != 0 || o.slots[i].Node == o.r.Self || !o.r.Up(o.slots[i].Node) {
+	if i < 0 || o.pinned || o.tried&(1<<i) != 0 || o.slots[i].Node == o.r.Self || !o.r.Up(o.slots[i].Node) {
 		i = o.candidate()
 	}
 	if i < 0 {

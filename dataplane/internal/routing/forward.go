@@ -57,6 +57,9 @@ func (o *operation) pass(i int) {
 // Commands always go to the preferred leader, because two coordinators of one key would supersede each other.
 // Avoided nodes come last.
 func (o *operation) candidate() int {
+	if o.pinned {
+		return -1
+	}
 	last := -1
 	k := len(o.slots)
 	start := 0

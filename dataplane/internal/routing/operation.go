@@ -34,6 +34,7 @@ type operation struct {
 	service    uint32
 	part       ring.Partition
 	slowQuery  bool  // a query whose handler may be slow
+	pinned     bool  // see package pinned
 	partitions int32 // of the ring that part is of
 	info       wire.ServiceInfo
 	call       wire.Call
@@ -328,10 +329,10 @@ func (o *operation) giveUp() {
 
 // Forsaken reports whether a blind command is abandoned and must not be run or retried: its caller is
 // gone, this node is stopping, or the process or link stalled long enough for the caller to give up. The
-// caller then retries elsewhere, and a late run here would overwrite newer writes with a fresh stamp. It
-// is safe for concurrent use.
+// caller then retries elsewhere, and a late run here would overwrite newer writes with a fresh stamp. A
+// pinned command is abandoned when its tenure ends. It is safe for concurrent use.
 func (o *operation) Forsaken() bool {
-	return o.blind && (o.r.last.Load() || o.stalled() || o.nearlyLate())
+	return o.blind && (o.r.last.Load() || o.stalled() || o.nearlyLate()) || o.outlivesTenure()
 }
 
 // nearlyLate reports whether a remote caller's own deadline may have passed.
@@ -355,6 +356,8 @@ func (o *operation) stalled() bool {
 // endAbandoned ends an operation that its caller has abandoned.
 func (o *operation) endAbandoned() {
 	switch {
+	case o.pinned:
+		o.endPinned()
 	case o.r.last.Load():
 		o.giveUp()
 	case !o.stalled():

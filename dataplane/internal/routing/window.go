@@ -37,6 +37,7 @@ type window struct {
 	restored   ring.Partition // of a call with CallRestore, which has no key
 	budget     *memory.Budget // of the operations; may be nil
 	parent     *wire.Trace
+	tenure     context.Context // of a pinned command; else nil
 	account    *memory.Account // is charged for the replies to queries; may be nil
 	refused    atomic.Bool     // a reply found no memory: further queries are not begun
 
@@ -154,10 +155,14 @@ func (w *window) run(i int, work tracing.Work) {
 	call.Key = bytes.Clone(call.Key) // the operation may outlive the caller's wait
 	w.mu.Unlock()
 	call.Flags &^= wire.CallBatchable
-	w.r.do(&operation{
+	o := &operation{
 		r: w.r, op: w.op, service: w.service, call: call, deadline: w.deadline, budget: w.budget, part: w.restored, work: work,
 		to: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { w.answer(i, result{code, epoch, body, true}, 0, "") }),
-	})
+	}
+	if w.tenure != nil {
+		o.pin(w.tenure)
+	}
+	w.r.do(o)
 }
 
 func noMemory() result {

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"bytes"
 	"context"
 	"strconv"
 	"sync/atomic"
@@ -46,4 +47,9 @@ func NewLeadership(t Tenure) *Leadership { return &Leadership{t} }
 func (l *Leadership) Tenure() *Tenure { return &l.tenure }
 
 // TrialKey returns the nth of the keys among which a Leadership finds one of its partition.
-func TrialKey(n int) string { return "partition-" + strconv.Itoa(n) }
+func TrialKey(n int) string { return trialPrefix + strconv.Itoa(n) }
+
+const trialPrefix = "partition-"
+
+// IsTrialKey reports whether key begins as those of TrialKey do.
+func IsTrialKey(key []byte) bool { return bytes.HasPrefix(key, []byte(trialPrefix)) }

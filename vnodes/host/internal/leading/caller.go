@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/batch"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/pinned"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -20,13 +21,14 @@ const strayKeyWarningLasts = 10 * time.Minute
 // caller makes the calls of a Leadership. It passes those for other services on as they are.
 type caller struct {
 	bridge.Caller
-	env *env.Env
-	v   *slot.Vnode
-	key string // Leadership.Key
+	env    *env.Env
+	v      *slot.Vnode
+	key    string          // Leadership.Key
+	tenure context.Context // that of WhileLeading
 }
 
-func (l *Part) callerOf(v *slot.Vnode) caller {
-	return caller{Caller: l.env.Config.Caller, env: l.env, v: v, key: l.keys()[v.ID.Partition]}
+func (l *Part) callerOf(t *tenure) caller {
+	return caller{Caller: l.env.Config.Caller, env: l.env, v: t.v, key: l.keys()[t.v.ID.Partition], tenure: t.ctx}
 }
 
 var errInternalTooEarly = wire.Errorf(wire.NotSupported,
@@ -44,7 +46,18 @@ func (c caller) Command(ctx context.Context, service string, call wire.Call) ([]
 		}
 		call.Body = header.Header{Marks: header.Leader}.Wrap(call.Body)
 	}
+	if c.isForOwnVnode(&call) {
+		ctx = pinned.Context{Context: ctx, Tenure: c.tenure}
+	}
 	return c.Caller.Command(ctx, service, call)
+}
+
+// isForOwnVnode reports whether call has a key such as Leadership.Key and KeyIn return. A batch is for other keys too.
+func (c caller) isForOwnVnode(call *wire.Call) bool {
+	if !bridge.IsTrialKey(call.Key) || batch.Is(call.Body) {
+		return false
+	}
+	return c.env.Rings.Ring().Locate(call.Bucket, call.Key) == c.v.ID.Partition
 }
 
 func (c caller) Query(ctx context.Context, service string, call wire.Call) ([]byte, error) {

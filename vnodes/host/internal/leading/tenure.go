@@ -230,7 +230,7 @@ func (t *tenure) call(worker vnodes.LeadingWorker, token uint64) {
 	defer func() { t.interrupted = t.duty.endCall(t, t.err) }()
 	p := t.v.ID.Partition
 	lead := bridge.NewLeadership(bridge.Tenure{
-		Ctx: t.ctx, Caller: t.duty.part.callerOf(t.v), Ring: t.Rings.Ring(),
+		Ctx: t.ctx, Caller: t.duty.part.callerOf(t), Ring: t.Rings.Ring(),
 		Partition: p, Key: t.duty.part.keys()[p], Token: token, Resigning: t.resigning, Interruption: &t.interruption,
 	})
 	t.err = errExited

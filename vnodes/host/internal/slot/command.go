@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/pinned"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
@@ -107,6 +108,9 @@ func (x *running) execute() (err error) {
 		return wire.Errorf(wire.Deadline, "the deadline passed while the partition's vnode was starting: the command has not run")
 	}
 	restores := r.Call.Flags&wire.CallRestore != 0
+	if v.Service.WorksWhileLeading && !restores && r.Caller != nil && r.Caller.Forsaken() { // it has no blind commands, so r is pinned
+		return wire.Errorf(wire.Unavailable, pinned.Ended)
+	}
 	v.served = true
 	if restores {
 		err = x.restore()
