@@ -111,13 +111,18 @@ func (s *scene) startArchiver() (_ store.Folder, end func(at *node.Node) error) 
 	return archiver.Folder, func(at *node.Node) error {
 		stop()
 		running.Wait()
-		client := s.c.BackupClientOf(at)
-		view, err := client.ConfirmedStandby(s.t.Context())
-		if err != nil || view.Archive == nil {
-			return err
-		}
-		return client.EndRounds(s.t.Context(), rounds.Cursor{Archive: view.Archive.ID})
+		return s.endArchive(at)
 	}
+}
+
+// endArchive tells the cluster that its archive, if it has one, is no longer written.
+func (s *scene) endArchive(at *node.Node) error {
+	client := s.c.BackupClientOf(at)
+	view, err := client.ConfirmedStandby(s.t.Context())
+	if err != nil || view.Archive == nil {
+		return err
+	}
+	return client.EndRounds(s.t.Context(), rounds.Cursor{Archive: view.Archive.ID})
 }
 
 // supersede tells the cluster that another one has taken its archive over, as its archiver would. The operator then decides
@@ -148,4 +153,5 @@ func switchOver(s *scene) {
 	s.members = s.c.Nodes()
 	s.mu.Unlock()
 	s.state()
+	s.do("end the archive", s.endArchive) // the new primary has taken it over, and is degraded after a minute without an archiver
 }
