@@ -64,18 +64,14 @@ func (l *Leadership) Locate(bucket string, key []byte) ring.Partition {
 	return l.tenure().Ring.Locate(bucket, key)
 }
 
-// Key returns some key of the partition, in the bucket "". A command that l sends to it runs on the vnode value whose WhileLeading
-// has got l, or not at all: it never reaches a successor. If the command declares a Bucket, use [Leadership.KeyIn]. The key is a
-// short text that begins with "partition-", and is another after a resize.
+// Key returns some key of the partition, in the bucket "". If l sends a command of its own service to that key, it runs on the
+// vnode value whose WhileLeading has got l, or not at all: it never reaches a successor. If the command declares a Bucket, use
+// [Leadership.KeyIn]. The key is a short text that begins with "partition-", and is another after a resize.
 func (l *Leadership) Key() []byte { return []byte(l.tenure().Key) }
 
 // KeyIn is [Leadership.Key] for a bucket. It finds the key by trial, with about as many hashes as there are partitions.
 func (l *Leadership) KeyIn(bucket string) []byte {
-	for n := 0; ; n++ {
-		if key := []byte(bridge.TrialKey(n)); l.Owns(bucket, key) {
-			return key
-		}
-	}
+	return bridge.KeyIn(l.tenure().Ring, l.Partition(), bucket)
 }
 
 // Token is a fencing token: it is higher than that of every earlier Leadership that has owned any of the partition's keys,

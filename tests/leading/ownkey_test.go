@@ -3,6 +3,7 @@ package leading
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -64,6 +65,11 @@ func simulateOwnKeys(t *testing.T, replicas int, story func(k *ownKeys, key stri
 		claims := []func() (none, error){
 			func() (none, error) { return claimAs.Do(ctx, lead, string(lead.Key()), lead.Token()) },
 			func() (none, error) { return claimInAs.Do(ctx, lead, string(lead.KeyIn("b")), lead.Token()) },
+			func() (_ none, err error) {
+				call := typed.Keyed[uint64]{Key: string(lead.Key()), Args: lead.Token()}
+				claimAs.DoAll(ctx, lead, []typed.Keyed[uint64]{call, call}, func(_ int, _ none, failure error) { err = failure })
+				return none{}, err
+			},
 		}
 		for _, claim := range claims {
 			_, err := claim()
@@ -107,5 +113,22 @@ func TestCommandForOwnKeyDoesNotReachTheReplacement(t *testing.T) {
 			send()
 			failing.Wait()
 		})
+	})
+}
+
+// Such a command may carry data. Its key begins like an own key here.
+func TestCommandForAnotherKeyFollowsTheLead(t *testing.T) {
+	simulateLeaderships(t, 3, func(t *testing.T, c *testcluster.Cluster, l *leaderships) {
+		lead := l.settled(t, 8)[0]
+		key := string(lead.Key()) + "0"
+		for i := 1; !lead.Owns("", []byte(key)); i++ {
+			key = fmt.Sprint(string(lead.Key()), i)
+		}
+		c.Isolate(c.LeaderOf(service, "", key))
+		time.Sleep(700 * time.Millisecond)
+		heal := time.AfterFunc(700*time.Millisecond, c.Heal)
+		defer heal.Stop()
+		_, err := inner.Do(t.Context(), lead, key, none{})
+		c.Must(err)
 	})
 }

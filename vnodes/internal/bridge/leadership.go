@@ -51,5 +51,16 @@ func TrialKey(n int) string { return trialPrefix + strconv.Itoa(n) }
 
 const trialPrefix = "partition-"
 
-// IsTrialKey reports whether key begins as those of TrialKey do.
-func IsTrialKey(key []byte) bool { return bytes.HasPrefix(key, []byte(trialPrefix)) }
+// KeyIn implements vnodes.Leadership.KeyIn.
+func KeyIn(r *ring.Ring, p ring.Partition, bucket string) []byte {
+	for n := 0; ; n++ {
+		if key := []byte(TrialKey(n)); r.Locate(bucket, key) == p {
+			return key
+		}
+	}
+}
+
+// IsKeyIn reports whether KeyIn returns key. It is quick for almost all other keys.
+func IsKeyIn(r *ring.Ring, p ring.Partition, bucket string, key []byte) bool {
+	return bytes.HasPrefix(key, []byte(trialPrefix)) && r.Locate(bucket, key) == p && bytes.Equal(key, KeyIn(r, p, bucket))
+}

@@ -40,24 +40,41 @@ func (c caller) Command(ctx context.Context, service string, call wire.Call) ([]
 		return c.Caller.Command(ctx, service, call)
 	}
 	c.checkKey(&call)
+	if c.isForOwnVnode(&call) {
+		ctx = pinned.Context{Context: ctx, Tenure: c.tenure}
+	}
 	if c.isInternal(call.Body) {
 		if version := c.env.Config.Capability; version == nil || version(header.LeaderCapability) == 0 {
 			return nil, errInternalTooEarly
 		}
 		call.Body = header.Header{Marks: header.Leader}.Wrap(call.Body)
 	}
-	if c.isForOwnVnode(&call) {
-		ctx = pinned.Context{Context: ctx, Tenure: c.tenure}
-	}
 	return c.Caller.Command(ctx, service, call)
 }
 
-// isForOwnVnode reports whether call has a key such as Leadership.Key and KeyIn return. A batch is for other keys too.
+// isForOwnVnode reports whether call, or any call of a batch, has the key of Leadership.Key or KeyIn.
 func (c caller) isForOwnVnode(call *wire.Call) bool {
-	if !bridge.IsTrialKey(call.Key) || batch.Is(call.Body) {
-		return false
+	if !batch.Is(call.Body) {
+		return c.isOwnKey(call.Bucket, call.Key)
 	}
-	return c.env.Rings.Ring().Locate(call.Bucket, call.Key) == c.v.ID.Partition
+	for calls := batch.Calls(call.Body); len(calls) > 0; {
+		key, _, rest, ok := batch.Cut(calls)
+		if !ok {
+			break
+		}
+		if c.isOwnKey(call.Bucket, key) {
+			return true
+		}
+		calls = rest
+	}
+	return false
+}
+
+func (c caller) isOwnKey(bucket string, key []byte) bool {
+	if bucket == "" {
+		return string(key) == c.key
+	}
+	return bridge.IsKeyIn(c.env.Rings.Ring(), c.v.ID.Partition, bucket, key)
 }
 
 func (c caller) Query(ctx context.Context, service string, call wire.Call) ([]byte, error) {
