@@ -108,7 +108,7 @@ func (q Request[A, R]) Do(ctx context.Context, on typed.Caller, key string, args
 // unanswered returns the error for a stored request whose wait has ended with cause. Most codes would tell the caller that the
 // call has had no effect, so the cause appears only as text.
 func unanswered(cause error) error {
-	if errors.Is(cause, ringcore.ErrNotFound) { // the request was removed
+	if errors.Is(cause, ringcore.ErrNotFound) || errors.Is(cause, ringcore.ErrService) { // it was removed, or its reply cannot be read
 		return cause
 	}
 	return wire.Errorf(wire.Maybe, "the request is stored, but the wait for its reply has ended (%v): repeat the call only with the same idempotency key",

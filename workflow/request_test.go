@@ -246,6 +246,16 @@ func TestWaitThatEndsAfterTheRequestWasStoredGivesMaybe(t *testing.T) {
 	}
 }
 
+func TestReplyThatThisReleaseCannotReadIsNoMaybe(t *testing.T) {
+	tell(t, 1, keepsATotal, func(_ *testing.T, s story) {
+		s.startJob(0, nil)
+		s.wantReply(s.ask(addTo.Once("x"), 4), 4, nil)
+		changed := workflow.Request[int, []string]{Service: addTo.Service, Name: addTo.Name}
+		s.deploy(s.Nodes(), job.By(func(w *workflow.Run, _ int) (int, error) { return 0, changed.Next(w).Err() }), changed)
+		s.wantReply(s.ask(addTo.Once("x"), 4), 0, ringcore.ErrService)
+	}, job.By(keepsATotal), addTo)
+}
+
 func TestRestartAnswersReadRequestsAndKeepsUnreadOnes(t *testing.T) {
 	eachWay(t, job, readsOneRequest, func(_ *testing.T, s story) {
 		s.startJob(0, nil)

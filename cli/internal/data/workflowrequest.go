@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -103,10 +104,20 @@ func (a *app) printReply(ctx context.Context, w workflows, name, key string, tic
 	})
 	switch {
 	case err != nil:
-		return fmt.Errorf("the request was stored, but the wait for its reply has ended: %w", err)
+		return unanswered(err)
 	case outcome.Problem != nil:
 		return base.Failf(base.ExitFailed, "ringcore workflow show prints the run's steps",
 			"the request has failed: %s %q", outcome.Problem.Code, outcome.Problem.Detail)
 	}
 	return a.PrintJSON(outcome.Value)
+}
+
+// unanswered returns the failure of a stored request whose wait has ended with cause. It has no exit code which says that nothing
+// has happened.
+func unanswered(cause error) error {
+	err := fmt.Errorf("the request was stored, but the wait for its reply has ended: %w", cause)
+	if f, ok := errors.AsType[*base.Failure](cause); ok && f.Code != base.ExitFailed && f.Code != base.ExitTimeout {
+		return &base.Failure{Code: base.ExitTimeout, Err: err, Hint: "repeat the request only with the same --idempotency-key"}
+	}
+	return err
 }

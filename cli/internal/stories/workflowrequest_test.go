@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -49,5 +50,30 @@ func TestWorkflowRequestWaitsForTheReply(t *testing.T) {
 		s.ok(slow, "100")
 		s.ok(check, "is possible")
 		s.exits(base.ExitFailed, "workflow request tills add a -- -2", "no_reply")
+	})
+}
+
+// A script would take the exit code of a refusal for proof that nothing was stored.
+func TestWorkflowRequestThatWasStoredIsNotRefused(t *testing.T) {
+	till := workflow.Workflow[struct{}, int]{Service: "tills", Name: "till"}
+	add := workflow.Request[int, int]{Service: "tills", Name: "add"}
+	sleeps := till.By(func(w *workflow.Run, _ struct{}) (int, error) { return 0, w.After(time.Hour).Err() })
+	cfg := node.Config{Partitions: 8, Services: []ringcore.Service{workflow.Service("tills", add, sleeps)}}
+	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		s := &site{Cluster: c, t: t, endpoint: c.Node(0).Info().HTTPAddr, cfg: cfg}
+		c.Must(till.Start(t.Context(), c.Node(0), "a", struct{}{}))
+		var caller sync.WaitGroup
+		defer caller.Wait()
+		caller.Go(func() {
+			said, code := s.run(t.Context(), s.words("workflow request tills add a 1 --timeout 5m")...)
+			if err := testcluster.Mentions(said, "was stored", "not_supported"); err != nil || code != base.ExitTimeout {
+				t.Errorf("the exit code is %d: %s", code, said)
+			}
+		})
+		time.Sleep(2 * time.Second)
+		for _, n := range c.Nodes()[1:] {
+			c.Stop(n)
+			c.Restart(n, testcluster.Services(workflow.Service("tills", sleeps)))
+		}
 	})
 }
