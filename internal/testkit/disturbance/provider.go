@@ -43,8 +43,8 @@ type Provider struct {
 // Connect is the first thing that a task does. worker is empty on a node. Connect returns how long the call then takes, which
 // is normally usual.
 //
-// It takes no context, like a client that ignores it. If it hangs, it does so until the test ends, and the provider never
-// sees that call.
+// It takes no context, like a client that ignores it. If it hangs, it does so until the test ends or waits for a
+// node to leave, and the provider never sees that call.
 func (p *Provider) Connect(worker string, usual time.Duration) (time.Duration, error) {
 	p.mu.Lock()
 	condition, slowFor := p.condition, p.slowFor
@@ -71,8 +71,8 @@ func (p *Provider) set(c condition, slowFor string) {
 	p.condition, p.slowFor = c, slowFor
 }
 
-// close lets the calls that hang return.
-func (p *Provider) close() {
+// release lets the calls that hang return.
+func (p *Provider) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.condition = sound

@@ -56,7 +56,7 @@ type Stage struct {
 
 // NewStage takes a healthy cluster that has the option program.Option, and its running workers.
 func NewStage(t *testing.T, c *testcluster.Cluster, r *rand.Rand, program *Program) *Stage {
-	t.Cleanup(program.Provider.close)
+	t.Cleanup(program.Provider.release)
 	state := c.Node(0).Parts().Meta.State()
 	return &Stage{
 		Replicas: state.Ring.N, ServiceReplicas: map[string]int{}, newest: state,
@@ -266,6 +266,7 @@ func (st *Stage) awaitLeaves() error {
 		if n == nil {
 			continue
 		}
+		st.program.Provider.release() // a node that leaves waits for its abandoned tries, for up to 30 minutes
 		err := testcluster.TryWithin(st.t, st.c.Patience(), n.Name()+" leaves", func() error {
 			if st.c.Named(n.Name()) != nil {
 				return errors.New("it still runs")
