@@ -298,3 +298,33 @@ func TestShortStallRepeatsNoTask(t *testing.T) {
 		m.wantOnce("nearly, sent")
 	})
 }
+
+// The matrix lets hung calls return before it waits for a node to leave.
+func TestTryThatNeverReturnsDelaysALeaveUntilItsLimit(t *testing.T) {
+	testenv.Slow(t)
+	s := new(taskShop)
+	cfg := node.Config{Partitions: 8, TaskLimit: 2 * time.Minute, Services: []ringcore.Service{s.service()}}
+	testcluster.Simulate(t, 4, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		s.t, s.c = t, c
+		s.leader()
+		time.Sleep(5 * time.Second)
+		leaver := s.leader()
+		s.start("k", taskHasty, func(_ context.Context, run typed.Run) (string, error) {
+			if run.Attempt == 1 {
+				<-t.Context().Done()
+			}
+			return "done", nil
+		})
+		s.want(time.Minute, "k", "done")
+		s.c.Must(leaver.Leave(t.Context(), leaver.Name()))
+		time.Sleep(90 * time.Second)
+		s.c.AwaitStatus(leaver, "the wait is shown", func(v *admin.StatusView) bool {
+			return testcluster.Mentions(v.Warnings, "does not leave the cluster until they end") == nil
+		})
+		select {
+		case <-leaver.Done():
+		case <-time.After(30 * time.Second):
+			t.Error("the node still runs")
+		}
+	})
+}
