@@ -256,12 +256,36 @@ func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Part
 	}
 	ctx, cancel := context.WithTimeout(ctx, env.StreamTimeout)
 	defer cancel()
-	return g.await(ctx, func() bool {
-		if g.view.applied < b.Index && !g.core.Leads() {
-			g.wantLeader(g.uptime()) // looking for a leader makes an idle one resend its commit index
+	for {
+		var unheard bool
+		err := g.await(ctx, func() bool {
+			if g.view.applied >= b.Index {
+				return true
+			}
+			if !g.core.Leads() {
+				g.wantLeader(g.uptime()) // looking for a leader makes an idle one resend its commit index
+			}
+			unheard = g.hasUnheardTerm()
+			return unheard
+		})
+		if err != nil || !unheard {
+			return err
 		}
-		return g.view.applied >= b.Index
-	})
+		if !system.Sleep(ctx, unheardPause) {
+			return ctx.Err()
+		}
+		_, _ = g.barrier(ctx) // the next round tries again
+	}
+}
+
+// unheardPause is the time between two barriers that are to bring about an election.
+const unheardPause = 20 * time.Millisecond
+
+// hasUnheardTerm reports whether this replica has entered a new term after the loss of its log, and can only wait for others to
+// notice: it may not campaign while it is filled, and an idle leader sends it nothing. A barrier has that leader send heartbeats,
+// and learn of the term. mu is held.
+func (g *group) hasUnheardTerm() bool {
+	return g.core.Hard().Memory == consensus.Recovering && g.core.Leader() == consensus.None && !g.mayLead()
 }
 
 // fetchSnapshot starts to copy the leader's newer records, unless that is under way. mu is held.
