@@ -292,6 +292,24 @@ func TestFirstAndLastLimitLeaveTheClusterHealthy(t *testing.T) {
 	})
 }
 
+// Each new keeper counts the lease of a forgotten permit anew, so that would last through the next deploy.
+func TestReleaseWithoutTheLimitReturnsThePermitsOfAdoptedTries(t *testing.T) {
+	testenv.Slow(t)
+	story(t, 3, threeAtOnce, func(s *shop) {
+		s.worker(worker.Config{}, s.lasting)
+		s.flood("running", 3, order{Args: "20s"})
+		s.awaitRunning(3)
+		s.task.Limit = typed.Limit{}
+		s.deploy(s.task.Remote())
+		s.awaitRunning(0)
+		time.Sleep(time.Second)
+		s.task.Limit = threeAtOnce.Limit
+		s.deploy(s.task.Remote())
+		s.caller = s.Node(0)
+		s.wantStart(10*time.Second, "short")
+	})
+}
+
 func holdAt(version int) testcluster.Option {
 	return func(spec *testcluster.Spec) { spec.Hold = map[string]int{permits.Capability: version} }
 }

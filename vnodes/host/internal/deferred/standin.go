@@ -253,7 +253,8 @@ func (s *standIn) adopt(t *taskTry) {
 		t.permit = nil
 	}
 	t.overdue = false
-	if t.policy.Limit.Set() {
+	inheritsPermit := t.call.Permit != 0 && t.policy.Name != "" // it must be returned, even if this release has dropped the Limit
+	if t.policy.Limit.Set() || inheritsPermit {
 		group, known := t.r.GroupOf(t.r.v.Service, t.r.v.ID.Partition, t.call)
 		for !known && system.Sleep(t.ctx, recheck) {
 			group, known = t.r.GroupOf(t.r.v.Service, t.r.v.ID.Partition, t.call)
