@@ -213,9 +213,7 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	}
 	s.Logger, process.mute = c.timeline.logger(s.Logger)
 	c.Logf("start %s", s.Name)
-	ctx, cancel := c.patient()
-	defer cancel()
-	n, err := node.OpenIn(ctx, s.Config, s.Env)
+	n, err := c.openOrKill(h.machine, &s)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", s.Name, err)
 	}
@@ -225,6 +223,31 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	h.process = process
 	c.closing.Go(func() { c.noteFailure(h, n) })
 	return n, nil
+}
+
+// openOrKill opens a node. If a simulated one hangs meanwhile, it is killed, as a service manager would do. machine is nil in real time.
+func (c *Cluster) openOrKill(machine *sim.Machine, s *Spec) (*node.Node, error) {
+	ctx, cancel := c.patient()
+	defer cancel()
+	if machine == nil {
+		return node.OpenIn(ctx, s.Config, s.Env)
+	}
+	limit := c.Patience() + patience // the end of ctx comes first
+	cleanUps := make(chan func(), 1)
+	killer := time.AfterFunc(limit, func() {
+		c.Logf("kill -9 %s", s.Name)
+		cleanUps <- machine.Crash()
+	})
+	n, err := node.OpenIn(ctx, s.Config, s.Env)
+	if killer.Stop() {
+		return n, err
+	}
+	cleanUp := <-cleanUps
+	defer cleanUp()
+	if err == nil {
+		_ = n.Close() // its files fail
+	}
+	return nil, fmt.Errorf("it was killed, because it had not started in %v: does its disk hang?", limit)
 }
 
 // noteFailure waits until n has stopped, and adds the reason to the timeline if that was not the test's doing.
