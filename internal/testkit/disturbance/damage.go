@@ -159,6 +159,8 @@ func acceptLoss(s *scene) {
 		}
 		return s.posting("/v1/cluster/accept-loss", admin.AcceptLossRequest{ID: losses.ID})(at)
 	})
+	// Until the slots are filled, the data has one copy, and a node that restarts asks the operator again.
+	s.c.AwaitHealthy()
 }
 
 // recoverRaft has all nodes lose raft's folder, and the operator run ringcore recover on the victim.
