@@ -3,6 +3,7 @@ package matrix
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -24,7 +25,14 @@ type meter struct {
 	ledger ledger
 
 	mu      sync.Mutex
-	holders map[int]*testcluster.Process // who has last buffered a call, by its number
+	holders map[int]*holder // who has last buffered a call, by its number
+}
+
+// holder is the buffer of one call of WhileLeading.
+type holder struct {
+	*testcluster.Process
+	partition ringcore.Partition
+	opened    time.Time
 }
 
 const meterBook book = "tallies"
@@ -38,28 +46,28 @@ var (
 
 func newMeter(tr *trial) workload {
 	tr.program.Targets = append(tr.program.Targets, string(meterBook))
-	return &meter{trial: tr, ledger: ledger{what: "call"}, holders: make(map[int]*testcluster.Process)}
+	return &meter{trial: tr, ledger: ledger{what: "call"}, holders: make(map[int]*holder)}
 }
 
 // buffer is the vnode. Only its commands use its fields.
 type buffer struct {
 	typed.Methods
 	leadFails bool
-	open      bool
+	opened    time.Time // zero while it is closed
 	entries   []entry
 }
 
 func (m *meter) services(release disturbance.Release, process *testcluster.Process) []ringcore.Service {
-	return []ringcore.Service{{Name: string(meterBook), New: func(ringcore.Partition) ringcore.Vnode {
+	return []ringcore.Service{{Name: string(meterBook), New: func(partition ringcore.Partition) ringcore.Vnode {
 		b := &buffer{leadFails: release.LeadFails}
 		onCount := func(tx *ringcore.Tx, number int) (none, error) {
-			if !b.open {
+			if b.opened.IsZero() {
 				return none{}, enter(tx, newEntry("call", number))
 			}
 			b.entries = append(b.entries, newEntry("call", number))
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			m.holders[number] = process
+			m.holders[number] = &holder{process, partition, b.opened}
 			return none{}, nil
 		}
 		b.Methods = append(meterBook.methods(), count.By(onCount), note.By(onNote), openBuffer.By(b.onOpen), saveBuffer.By(b.onSave))
@@ -79,13 +87,13 @@ func onNote(tx *ringcore.Tx, _ none) (none, error) {
 }
 
 func (b *buffer) onOpen(*ringcore.Tx, none) (none, error) {
-	b.open = true
+	b.opened = time.Now()
 	return none{}, nil
 }
 
 func (b *buffer) onSave(tx *ringcore.Tx, _ none) (none, error) {
 	entries := b.entries
-	b.open, b.entries = false, nil
+	b.opened, b.entries = time.Time{}, nil
 	if len(entries) == 0 {
 		return none{}, nil
 	}
@@ -114,7 +122,7 @@ func (m *meter) send(key string) (buffered bool) {
 	return buffered
 }
 
-func (m *meter) holderOf(number int) *testcluster.Process {
+func (m *meter) holderOf(number int) *holder {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.holders[number]
@@ -160,7 +168,7 @@ func (m *meter) judge() []complaint {
 			cs.add(isWrong, "call %d was stored at once, and is gone", number)
 		case !m.has(mayCostMemory):
 			cs.add(isLost, "call %d, of %s, is gone from %s; %s", number, clock(call.due), holder.Node, m.whatWasSaid(string(meterBook)))
-		case !holder.Killed() && !m.hasReported(holder, call.due):
+		case !holder.Killed() && !m.hasReported(holder):
 			cs.add(isLostSilently, "call %d, of %s, is gone from %s, whose log says nothing of it", number, clock(call.due), holder.Node)
 		}
 	}
@@ -187,7 +195,8 @@ func mayCostMemory(row disturbance.Row) bool {
 	return !row.Planned && !elsewhere && !isTimeout
 }
 
-// hasReported reports whether a node has logged a loss of the service's memory since a time.
-func (m *meter) hasReported(holder *testcluster.Process, since time.Time) bool {
-	return m.alarms.first(since, "log: ", "node="+holder.Node, string(meterBook), "only in memory is lost", "cause=") != ""
+// hasReported reports whether a node has logged the loss of a buffer. One that stops may still take a call after that.
+func (m *meter) hasReported(h *holder) bool {
+	where := fmt.Sprintf("service=%s partition=%d ", meterBook, h.partition)
+	return m.alarms.first(h.opened, "log: ", "node="+h.Node, where, "only in memory is lost", "cause=") != ""
 }
