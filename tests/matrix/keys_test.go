@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -86,26 +85,19 @@ func (k *keys) probe() {
 	var through *node.Node
 	err := k.call(func(ctx context.Context, on *node.Node) error {
 		ready, _ := on.Admin().Ready()
-		if !ready || k.isVictim(on) {
+		if !ready || k.wasHit(on) {
 			return nil
 		}
 		through = on
 		return on.KV().Put(ctx, "probes", key, key, kv.Options{})
 	})
 	took := time.Since(began)
-	if through == nil || errors.Is(err, errCallerGone) || err == nil && took < stallLimit {
+	if through == nil || k.wasHit(through) || errors.Is(err, errCallerGone) || err == nil && took < stallLimit {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.stalls.add(isLate, "a put through %s at %s has taken %v: %v", through.Name(), clock(began), took, err)
-}
-
-func (k *keys) isVictim(n *node.Node) bool {
-	return slices.ContainsFunc(k.moves, func(m move) bool {
-		victim := k.victims[m.victim].Node
-		return victim != nil && victim.Name() == n.Name()
-	})
 }
 
 func (k *keys) judge() []complaint {

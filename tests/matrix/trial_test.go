@@ -98,6 +98,7 @@ type trial struct {
 
 	keys    []string // one in each partition
 	victims map[string]disturbance.Victim
+	hit     sync.Map // has the names of the nodes that a move has hit
 
 	calls   context.Context // ends when the workloads must begin no more calls
 	callers sync.WaitGroup
@@ -274,7 +275,11 @@ func (tr *trial) playMoves() {
 		if tr.impossible || tr.losesData {
 			return
 		}
-		tr.stage.Begin(m.row, tr.victim(m))
+		victim := tr.victim(m)
+		if victim.Node != nil {
+			tr.hit.Store(victim.Node.Name(), true)
+		}
+		tr.stage.Begin(m.row, victim)
 		tr.leastReplicas = min(tr.leastReplicas, tr.stage.LeastReplicas())
 		if failures := tr.stage.Failures(); i == 0 && len(failures) > 0 {
 			tr.t.Errorf("a step of %s has failed in a healthy cluster: %v", m.row.Name, failures[0])
@@ -297,6 +302,11 @@ func (tr *trial) victim(m move) disturbance.Victim {
 		return tr.stage.RandomVictim(m.row)
 	}
 	return victim
+}
+
+func (tr *trial) wasHit(n *node.Node) bool {
+	_, hit := tr.hit.Load(n.Name())
+	return hit
 }
 
 // every makes a call at that mean interval, whether or not the last has returned.
