@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
@@ -36,6 +37,8 @@ const (
 	longestCall = 9 * time.Second // unless the provider is disturbed
 	// limitBound covers the permits of a node or a worker that has died, and a long call.
 	limitBound = 50 * time.Second
+	// switchPause is how long limited tasks wait after a rollback to the protocol of release 9, and after the next upgrade.
+	switchPause = 30 * time.Second
 )
 
 // endpoint is one limited task, and what the provider sees of it.
@@ -271,12 +274,16 @@ func (l *limits) judgeCancels(e *endpoint, cs *complaints) {
 func (l *limits) judgePauses(e *endpoint, cs *complaints) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	bound := limitBound
+	if l.program.HasHeld(permits.Capability) && e.task.Limit.AtOnce > 0 { // the rows make one switch soon after the other
+		bound += 2 * switchPause
+	}
 	for _, queue := range e.queues {
 		mayUseVictim := queue == victimQueue || queue == "" && l.hasRow("tasks move between nodes and workers")
 		mayWait := l.mayStop() || l.troublesProvider() || l.hitsWorker() && mayUseVictim
 		starts := slices.Clone(e.starts[queue])
 		for i := 1; i < len(starts); i++ {
-			if pause := starts[i].Sub(starts[i-1]); pause > l.allowance(starts[i-1], limitBound, mayWait) {
+			if pause := starts[i].Sub(starts[i-1]); pause > l.allowance(starts[i-1], bound, mayWait) {
 				cs.add(isLate, "%s has had no call from the queue %q for %v after %s; %s",
 					e.task.Name, queue, pause.Round(time.Second), clock(starts[i-1]), l.whatWasSaid(limitsService))
 			}
