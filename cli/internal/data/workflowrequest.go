@@ -112,8 +112,8 @@ func (a *app) printReply(ctx context.Context, w workflows, name, key string, tic
 	return a.PrintJSON(outcome.Value)
 }
 
-// unanswered returns the failure of a stored request whose wait has ended with cause. It has no exit code which says that nothing
-// has happened.
+// unanswered returns the failure of a stored request whose wait has ended with cause. An exit code such as "refused" would tell
+// a script that nothing was stored, so it becomes "it may still happen".
 func unanswered(cause error) error {
 	err := fmt.Errorf("the request was stored, but the wait for its reply has ended: %w", cause)
 	if f, ok := errors.AsType[*base.Failure](cause); ok && f.Code != base.ExitFailed && f.Code != base.ExitTimeout {

@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/internal/services/pinned"
 )
 
-// pinnedReplier is the Replier of a pinned operation. It also has the tenure, for which one more field would put every
-// operation into a larger size class.
+// pinnedReplier is the Replier of a pinned operation. It holds the tenure, because a field for that in operation would make
+// the allocation of every call larger.
 type pinnedReplier struct {
 	wire.Replier
 	tenure context.Context

@@ -108,7 +108,8 @@ func (x *running) execute() (err error) {
 		return wire.Errorf(wire.Deadline, "the deadline passed while the partition's vnode was starting: the command has not run")
 	}
 	restores := r.Call.Flags&wire.CallRestore != 0
-	if v.Service.WorksWhileLeading && !restores && r.Caller != nil && r.Caller.Forsaken() { // it has no blind commands, so r is pinned
+	// A service with WhileLeading has no blind commands. So apart from a restore, only a pinned command can be forsaken.
+	if v.Service.WorksWhileLeading && !restores && r.Caller != nil && r.Caller.Forsaken() {
 		return wire.Errorf(wire.Unavailable, pinned.Ended)
 	}
 	v.served = true
