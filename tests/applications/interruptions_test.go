@@ -185,6 +185,32 @@ func TestSuccessOfAFencedTryDoesNotEndALaterOne(t *testing.T) {
 	}
 }
 
+// The first try's success waits for the second try to return. A new leader must not wait for the first in turn.
+func TestSuccessOfAFencedTryDoesNotDelayTheRetryOfOneThatHangs(t *testing.T) {
+	settledStory(t, func(t *testing.T, s *taskShop) {
+		var tries atomic.Int64
+		begun := make(chan struct{}, 3)
+		s.start("k", taskPlain.With(typed.TaskOptions{Timeout: 20 * time.Second}), func(context.Context, typed.Run) (string, error) {
+			try := tries.Add(1)
+			begun <- struct{}{}
+			switch try {
+			case 1:
+				time.Sleep(time.Second)
+			case 2:
+				<-t.Context().Done()
+			}
+			return fmt.Sprint("try ", try), nil
+		})
+		<-begun
+		s.c.Isolate(s.leader())
+		<-begun
+		s.c.Heal()
+		time.Sleep(6 * time.Second) // until the first try has learnt of the second
+		s.moveLead()
+		s.want(time.Minute, "k", "try 3")
+	})
+}
+
 func TestOutcomesFromAFormerLeaderObeyAPause(t *testing.T) {
 	settledStory(t, func(t *testing.T, s *taskShop) {
 		pause := func(paused bool) {

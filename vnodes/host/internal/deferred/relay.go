@@ -252,12 +252,24 @@ func (t *taskTry) offerOutcome(ctx context.Context, o *tasks.Outcome) error {
 		if err != nil || t.outputReplaced() {
 			return err
 		}
-		waiting, cancel := context.WithTimeout(ctx, stragglerPatience)
-		defer cancel()
-		if len(receipt.Fenced) > 0 && !t.awaitOtherTries(waiting) {
-			return waiting.Err()
+		if len(receipt.Fenced) > 0 {
+			if err := t.standAside(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	_, err := t.r.relay(ctx, tasks.Relay{Outcome: o.Relayed()}, t)
 	return err
+}
+
+// standAside makes a fenced try wait until no other try of its task runs. It counts as abandoned from now on. Otherwise a new
+// leader would leave the task to it, and so would not retry the task while a later try hangs.
+func (t *taskTry) standAside(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, stragglerPatience)
+	defer cancel()
+	t.r.Tries.Abandon(waiting, t.entry)
+	if !t.awaitOtherTries(waiting) {
+		return waiting.Err()
+	}
+	return nil
 }
