@@ -211,6 +211,32 @@ func TestSuccessOfAFencedTryDoesNotDelayTheRetryOfOneThatHangs(t *testing.T) {
 	})
 }
 
+// The second try has failed before the first can learn of it, so the first finds only that the task's record has moved.
+func TestIgnoredSuccessOfAFencedTryDoesNotCountAtALaterCancel(t *testing.T) {
+	settledStory(t, func(_ *testing.T, s *taskShop) {
+		var tries atomic.Int64
+		written := make(chan struct{}, 2)
+		s.start("k", taskPlain.Named("n"), func(ctx context.Context, _ typed.Run) (string, error) {
+			try := tries.Add(1)
+			_, err := taskNote.FromTask(ctx, fmt.Sprint("part ", try))
+			written <- struct{}{}
+			if try > 1 {
+				return "", typed.RetryAfter(errTaskDown, time.Hour)
+			}
+			time.Sleep(time.Second)
+			return "sent", err
+		})
+		<-written
+		s.c.Isolate(s.leader())
+		<-written
+		time.Sleep(time.Second) // until the failure is stored
+		s.c.Heal()
+		time.Sleep(20 * time.Second) // until the first try's node leads again
+		s.cancel("k")
+		s.want(10*time.Second, "k", "part 1, part 2, canceled")
+	})
+}
+
 func TestOutcomesFromAFormerLeaderObeyAPause(t *testing.T) {
 	settledStory(t, func(t *testing.T, s *taskShop) {
 		pause := func(paused bool) {

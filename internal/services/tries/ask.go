@@ -29,7 +29,7 @@ type Question struct {
 
 // Answer is the reply to a Question.
 type Answer struct {
-	Running   []uint64 `json:"running,omitempty"`   // the tasks whose tries have not ended
+	Running   []uint64 `json:"running,omitempty"`   // the tasks whose tries have neither ended nor stood aside
 	Executing bool     `json:"executing,omitempty"` // a function has not returned, though its try may have ended
 	Succeeded bool     `json:"succeeded,omitempty"` // a function has returned without an error
 	Then      []byte   `json:"then,omitempty"`      // its result, if the question names a task
@@ -59,7 +59,7 @@ func (t *Table) Answer(q Question) (a Answer) {
 }
 
 func (a *Answer) add(try *Try, latest uint64) {
-	if !try.ended {
+	if !try.ended && !try.aside {
 		a.Running = append(a.Running, try.Task)
 	}
 	a.Executing = a.Executing || try.executing

@@ -47,6 +47,7 @@ type Try struct {
 	// Table.mu guards these.
 	position  *ring.Hash // of the key; nil until it is needed
 	ended     bool
+	aside     bool // see StandAside
 	executing bool
 	succeeded bool
 	then      []byte
@@ -210,6 +211,14 @@ func (t *Table) Abandon(ctx context.Context, try *Try) (then []byte, succeeded b
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return try.then, try.succeeded
+}
+
+// StandAside lets a leader start the task again, while a try whose function has returned waits to send its outcome. Unlike after
+// Abandon, End then forgets the try's success: if a leader has refused it, no later one may find it.
+func (t *Table) StandAside(try *Try) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	try.aside = true
 }
 
 // Locate returns the partition that has the task of a try, in a ring of q partitions.

@@ -21,7 +21,7 @@ import (
 // node, and may outlast its runner and its vnode. It is then detached, and reports to the new leader: see relay.go. The
 // invariants are:
 //   - The try is in the node's table from the step that picks it until its outcome is committed or given up. New
-//     leaders consult those tables, and so do not start the task again.
+//     leaders consult those tables, and so do not start the task again, unless the try is fenced: see standAside.
 //   - An unreachable node can still cause two tries at once. But storing an outcome takes the task's record, so only
 //     one outcome takes effect.
 //   - Go cannot stop a function that ignores its context. Such a try is abandoned, but stays in the table, so that the

@@ -173,7 +173,7 @@ func (t *taskTry) awaitsRestart() bool {
 }
 
 // awaitStored waits until this node or a later leader has committed the outcome o, or until sending it is given up. The
-// try stays in the node's table until then, so that no leader starts the task again and a drain waits.
+// try stays in the node's table until then, so that a drain waits, and no leader starts the task again unless the try is fenced.
 func (t *taskTry) awaitStored(o *tasks.Outcome) {
 	select {
 	case <-t.taken:
@@ -262,12 +262,12 @@ func (t *taskTry) offerOutcome(ctx context.Context, o *tasks.Outcome) error {
 	return err
 }
 
-// standAside makes a fenced try wait until no other try of its task runs. It counts as abandoned from now on. Otherwise a new
-// leader would leave the task to it, and so would not retry the task while a later try hangs.
+// standAside makes a fenced try wait until no other try of its task runs. From now on, a new leader does not leave the task
+// to it. Otherwise that leader would not retry the task while a later try hangs.
 func (t *taskTry) standAside(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, stragglerPatience)
 	defer cancel()
-	t.r.Tries.Abandon(waiting, t.entry)
+	t.r.Tries.StandAside(t.entry)
 	if !t.awaitOtherTries(waiting) {
 		return waiting.Err()
 	}
