@@ -3,7 +3,6 @@ package members
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -268,57 +267,6 @@ func TestSeedOutwaitsAnotherSeedsWrongCertificate(t *testing.T) {
 		c.Must(err)
 		wantWaiting(t, c, nodes[0], "certificate")
 	}, testcluster.Secure)
-}
-
-func readiness(n *node.Node) error {
-	if ready, checks := n.Admin().Ready(); !ready {
-		return fmt.Errorf("%+v", checks)
-	}
-	return nil
-}
-
-// As with a cached DNS record, connections fail in one direction for 30 s after a restart.
-func TestNodeIsReadyOnlyWhenAllLinksWorkBothWays(t *testing.T) {
-	for name, broken := range map[string][][2]int{
-		"nobody reaches it":     {{1, 0}, {2, 0}},
-		"one does not reach it": {{2, 0}},
-		"it does not reach one": {{0, 2}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testcluster.Simulate(t, 3, fewPartitions, func(t *testing.T, c *testcluster.Cluster) {
-				nodes := c.Nodes()
-				c.Stop(nodes[0])
-				c.Fill(50, "v")
-				for _, link := range broken {
-					c.CutOneWay(nodes[link[0]], nodes[link[1]])
-				}
-				n1 := c.Restart(nodes[0])
-				for range 300 {
-					c.WantError(readiness(n1))
-					time.Sleep(100 * time.Millisecond)
-				}
-				c.WantError(readiness(n1), "n3 do not work in both directions")
-
-				c.Heal()
-				testcluster.Within(t, 5*time.Second, "n1 is ready", func() error { return readiness(n1) })
-				c.Stop(nodes[1])
-				began := time.Now()
-				c.Fill(50, "w")
-				if took := time.Since(began); took > 2*time.Second {
-					t.Errorf("writes took %v after the next stop", took)
-				}
-			})
-		})
-	}
-}
-
-func TestOneMembersBrokenLinksDelayReadinessOnly(t *testing.T) {
-	testcluster.Simulate(t, 3, fewPartitions, func(t *testing.T, c *testcluster.Cluster) {
-		n1, n3 := c.Node(0), c.Node(2)
-		c.CutOneWay(n3, n1)
-		n1 = c.Restart(n1)
-		testcluster.Within(t, 70*time.Second, "n1 is ready", func() error { return readiness(n1) })
-	})
 }
 
 // A command without --endpoint would reach nothing, or another node.

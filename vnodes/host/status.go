@@ -226,24 +226,32 @@ func (m *Manager) silent() (all []SilentSlots) {
 	return all
 }
 
-// Recovering counts the slots that have not served since this node started, because they
-// wait for hints or copy records or log entries from other replicas. Slots that depend on a member that
-// is down or does not run their service are left out: waiting does not help them.
+// Recovering counts the slots that have not served since this node started, because they wait for hints or copy records or log
+// entries from other replicas. A rollout goes on to the next node when there are none.
+//
+// A slot that has its records is left out while it depends on a member that is down: waiting does not help it. An emptied slot
+// counts until it is filled, since the next restarts would erase the remaining copies. No slot counts while it depends on a
+// member that does not run its service, since only the rollout can change that.
 func (m *Manager) Recovering() (slots int) {
 	r := m.slots.Ring()
-	allUp := func(id service.VnodeID) bool {
-		return !slices.ContainsFunc(r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r)), func(x ring.Replica) bool {
-			return time.Since(m.started) > env.DiscoveryTime && !m.env.Config.Up(x.Node) || m.env.Config.Registry.Lacks(x.Node, id.Service)
-		})
+	hasReplica := func(id service.VnodeID, on func(ring.NodeID) bool) bool {
+		replicas := r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r))
+		return slices.ContainsFunc(replicas, func(x ring.Replica) bool { return on(x.Node) })
+	}
+	isDown := func(node ring.NodeID) bool {
+		return time.Since(m.started) > env.DiscoveryTime && !m.env.Config.Up(node)
+	}
+	allRunService := func(id service.VnodeID) bool {
+		return !hasReplica(id, func(node ring.NodeID) bool { return m.env.Config.Registry.Lacks(node, id.Service) })
 	}
 	waiting := make(map[service.VnodeID]bool)
 	for id, s := range m.slots.Matching(func(s slot.State) bool { return s.Emptied || s.Waits }) {
-		if s.Emptied && allUp(id) || !s.Emptied && m.hints.SinceRestart(id) {
+		if s.Emptied && allRunService(id) || !s.Emptied && m.hints.SinceRestart(id) {
 			waiting[id] = true
 		}
 	}
 	for _, id := range m.groups.RejoiningSlots() {
-		if allUp(id) || m.groups.FollowsLeader(id) {
+		if allRunService(id) && !hasReplica(id, isDown) || m.groups.FollowsLeader(id) {
 			waiting[id] = true
 		}
 	}
