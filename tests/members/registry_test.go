@@ -333,13 +333,20 @@ func TestServicesOfAnOlderMemberAreKnown(t *testing.T) {
 }
 
 // A rolling update waits for the readiness of the first node that has the new service. With memory storage
-// its slots wait for the other replicas, which do not run the service yet.
+// its slots wait for the other replicas, which do not run the service yet. It stays ready when they do.
 func TestFirstNodeWithANewServiceGetsReady(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	story(t, 3, node.Config{Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster) {
+		var updated []*node.Node
 		for _, n := range c.Nodes() {
 			n = c.Restart(n, memos("exact", 3))
-			await(t, n.Name()+" is ready", func() bool { ready, _ := n.Admin().Ready(); return ready })
+			testcluster.Eventually(t, n.Name()+" is ready", func() error {
+				for _, earlier := range updated {
+					c.Must(readiness(earlier))
+				}
+				return readiness(n)
+			})
+			updated = append(updated, n)
 		}
 		writeMemos(t, c.Node(0), "1")
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +46,7 @@ type Manager struct {
 	rounds   *cut.Part
 
 	started time.Time
+	lacked  sync.Map    // by service.VnodeID, the recovering slots whose service a replica has lacked; see awaitsReplicas
 	frozen  atomic.Bool // see Freeze
 	idle    *idleFiles
 }

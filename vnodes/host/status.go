@@ -228,34 +228,42 @@ func (m *Manager) silent() (all []SilentSlots) {
 
 // Recovering counts the slots that have not served since this node started, because they wait for hints or copy records or log
 // entries from other replicas. A rollout goes on to the next node when there are none.
-//
-// A slot that has its records is left out while it depends on a member that is down: waiting does not help it. An emptied slot
-// counts until it is filled, since the next restarts would erase the remaining copies. No slot counts while it depends on a
-// member that does not run its service, since only the rollout can change that.
 func (m *Manager) Recovering() (slots int) {
-	r := m.slots.Ring()
-	hasReplica := func(id service.VnodeID, on func(ring.NodeID) bool) bool {
-		replicas := r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r))
-		return slices.ContainsFunc(replicas, func(x ring.Replica) bool { return on(x.Node) })
-	}
-	isDown := func(node ring.NodeID) bool {
-		return time.Since(m.started) > env.DiscoveryTime && !m.env.Config.Up(node)
-	}
-	allRunService := func(id service.VnodeID) bool {
-		return !hasReplica(id, func(node ring.NodeID) bool { return m.env.Config.Registry.Lacks(node, id.Service) })
-	}
 	waiting := make(map[service.VnodeID]bool)
 	for id, s := range m.slots.Matching(func(s slot.State) bool { return s.Emptied || s.Waits }) {
-		if s.Emptied && allRunService(id) || !s.Emptied && m.hints.SinceRestart(id) {
+		if s.Emptied && m.awaitsReplicas(id) || !s.Emptied && m.hints.SinceRestart(id) {
 			waiting[id] = true
 		}
 	}
 	for _, id := range m.groups.RejoiningSlots() {
-		if allRunService(id) && !hasReplica(id, isDown) || m.groups.FollowsLeader(id) {
+		if m.awaitsReplicas(id) {
 			waiting[id] = true
 		}
 	}
 	return len(waiting)
+}
+
+// awaitsReplicas reports whether a rollout must wait for a slot that recovers from the other replicas.
+//
+// With disks, it waits only if that helps: if the slot has a leader, or all replicas are up and run its service.
+//
+// With memory storage, it also waits for a replica that is down, since the next restarts would erase the remaining copies. It
+// cannot wait for one that lacks the service, which only the rollout can change. That exception lasts, or all nodes would become
+// unready when the service reaches the last one.
+func (m *Manager) awaitsReplicas(id service.VnodeID) bool {
+	cfg, r := &m.env.Config, m.slots.Ring()
+	replicas := r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r))
+	someLack := slices.ContainsFunc(replicas, func(x ring.Replica) bool { return cfg.Registry.Lacks(x.Node, id.Service) })
+	if cfg.Memory {
+		if someLack {
+			m.lacked.Store(id, nil)
+		}
+		_, lacked := m.lacked.Load(id)
+		return !lacked
+	}
+	discovered := time.Since(m.started) > env.DiscoveryTime
+	someDown := discovered && slices.ContainsFunc(replicas, func(x ring.Replica) bool { return !cfg.Up(x.Node) })
+	return !someLack && !someDown || m.groups.FollowsLeader(id)
 }
 
 // silence is why a slot in phase p answers no read, in a word; empty if it does, or does again
