@@ -1,4 +1,4 @@
-# golangci-lint v2.15.0: `make lint`. What is not listed here is off.
+# golangci-lint v2.16.0: `make lint`. What is not listed here is off.
 version: "2"
 
 linters:
@@ -102,6 +102,9 @@ linters:
       # These names are deprecated only so that godoc folds them away. Ringcore's own packages use them.
       - linters: [staticcheck]
         text: "SA1019: .* Not for authors"
+      # Users' backups are encrypted with such keys.
+      - linters: [staticcheck]
+        text: "SA1019: filippo.io/age.*X25519"
       # Aliases are documented where they point, and the host's harness is test code.
       - path: vnodes/host/(aliases\.go|internal/hosttest/)
         linters: [revive]

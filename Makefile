@@ -9,11 +9,7 @@ GOLANGCI_LINT ?= golangci-lint
 export GOLANGCI_LINT
 FUZZTIME ?= 10s
 
-# go.mod names the oldest Go that Ringcore supports, and this is the newest. The go command downloads it.
-NEWEST_GO ?= go1.27.3
-export NEWEST_GO
-
-.PHONY: help build test test-all test-rest test-slow test-newest-go race browser webapp release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
+.PHONY: help build test test-all test-rest test-slow race browser webapp release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -23,13 +19,13 @@ build: ## build bin/ringcore
 
 # Simulations and in-process clusters keep their files in memory if 2 GB are free there; TMPFS= uses the disk.
 TMPFS ?= $(shell df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 2000000 { print "/dev/shm" }')
-test test-all test-rest test-slow test-newest-go race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
+test test-all test-rest test-slow race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
 
 # These jobs check what is known, so their seed is fixed. The examples use ringcoretest as users do, which by itself
 # draws a fresh seed and has no limit of virtual time.
-test test-all test-rest test-slow test-newest-go race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
-test test-all test-rest test-slow test-newest-go race cover: export RAPID_SEED = $(or $(SEED),1)
-test test-all test-rest test-slow test-newest-go race cover shake: export RINGCORE_SIM_LIMIT = 10m
+test test-all test-rest test-slow race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
+test test-all test-rest test-slow race cover: export RAPID_SEED = $(or $(SEED),1)
+test test-all test-rest test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 
 # One more package runs at a time than there are cores, since some wait. The slowest start first. Lint runs go vet.
 # TESTFLAGS=-json, for example, adds flags to go test.
@@ -82,16 +78,10 @@ test-slow: export RINGCORE_TEST_JOB = slow
 test-slow: ## run the tests of real processes, the tutorials, long stories, and the short forms of the soaks
 	@$(call run-tests,-timeout 10m -run '^($(slow-tests))$$',$(sort $(dir $(slow-files))))
 
-# The versions of Go differ most in encoding/json.
-test-newest-go: export GOTOOLCHAIN = $(NEWEST_GO)
-test-newest-go: ## run the short suite and the stories of values with the newest Go
-	@$(MAKE) -s test
-	@$(gotest) ./tests/values/ ./typed/ ./internal/services/... ./internal/platform/document/
-
 race: ## run the short tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
 	@GOGC=400 tools/jobs/race.sh $(default-heap) $(testflags)
 
-release-check: ## run what .ci/run leaves for a release: cross-builds, the newest Go and dependencies, all older releases, the longer tests under the race detector
+release-check: ## run what .ci/run leaves for a release: cross-builds, the newest dependencies, all older releases, the longer tests under the race detector
 	@tools/jobs/release.sh
 
 browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots

@@ -253,8 +253,7 @@ func ExampleError() {
 		case errors.Is(err, ringcore.ErrMaybe), errors.Is(err, ringcore.ErrDeadline), errors.Is(err, ringcore.ErrQuorum):
 			return "it may have run: read before you repeat it"
 		}
-		var e *ringcore.Error
-		if errors.As(err, &e) {
+		if e, ok := errors.AsType[*ringcore.Error](err); ok {
 			return "do not repeat it: " + e.Code.String()
 		}
 		return "not from the cluster"

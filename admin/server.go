@@ -260,8 +260,8 @@ func hostName(host string) string {
 
 // privateName reports whether nobody can register name in the public DNS.
 func privateName(name string) bool {
-	dot := strings.LastIndexByte(name, '.')
-	return dot < 0 || name[dot:] == ".local" || name[dot:] == ".internal" || name[dot:] == ".svc"
+	_, top, hasDot := strings.CutLast(name, ".")
+	return !hasDot || top == "local" || top == "internal" || top == "svc"
 }
 
 // fromBrowser is certain for writes, whose Origin no page can suppress, and a guess for reads.

@@ -1,6 +1,6 @@
 # A static binary in an image with nothing else, as a user that is not root.
 #   docker build -f deploy/Dockerfile -t ringcore:local .
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

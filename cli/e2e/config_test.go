@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/spf13/pflag"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
@@ -184,13 +185,11 @@ func TestEveryFlagIsASetting(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for line := range strings.Lines(cmd.LocalNonPersistentFlags().FlagUsages()) {
-			_, flag, found := strings.Cut(line, "--")
-			name, _, _ := strings.Cut(flag, " ")
-			if found && name != "help" && name != "config" && !slices.Contains(names, name) {
-				t.Errorf("%s: the flag %s is no setting", use, name)
+		cmd.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
+			if !flag.Hidden && flag.Name != "help" && flag.Name != "config" && !slices.Contains(names, flag.Name) {
+				t.Errorf("%s: the flag %s is no setting", use, flag.Name)
 			}
-		}
+		})
 		for _, name := range names {
 			if cmd.Flags().Lookup(name) == nil {
 				t.Errorf("%s has no flag %s", use, name)

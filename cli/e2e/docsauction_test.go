@@ -25,7 +25,7 @@ func beginTutorial(t *testing.T, name string) (*docModule, *shell, docPorts) {
 	t.Helper()
 	m := newDocModule(t)
 	ports := docPorts(freePorts(t, 100))
-	m.write("go.work", fmt.Sprintf("go 1.26.0\n\nuse ./%s\nuse %q\n", name, checkoutDir(t)))
+	m.write("go.work", fmt.Sprintf("go 1.27.0\n\nuse ./%s\nuse %q\n", name, checkoutDir(t)))
 	sh := newShell(t, m.dir, "RINGCORE_ENDPOINT="+ports.apply("http://127.0.0.1:7402"), "TMPDIR="+m.dir)
 	m.dir = filepath.Join(m.dir, name)
 	return m, sh, ports

@@ -43,8 +43,8 @@ func newDocModule(t *testing.T) *docModule {
 	}
 	// In a workspace, Ringcore's packages come from the build cache. As a replaced dependency they have another
 	// version, and -trimpath would compile them all again.
-	m.write("go.work", fmt.Sprintf("go 1.26.0\n\nuse .\nuse %q\n", root))
-	m.write("go.mod", "module example.com/store\n\ngo 1.26.0\n")
+	m.write("go.work", fmt.Sprintf("go 1.27.0\n\nuse .\nuse %q\n", root))
+	m.write("go.mod", "module example.com/store\n\ngo 1.27.0\n")
 	return m
 }
 

@@ -156,8 +156,7 @@ type refusals struct {
 
 func (r *refusals) add(err error, took time.Duration) {
 	code := wire.OK
-	var problem *wire.Error
-	if errors.As(err, &problem) {
+	if problem, ok := errors.AsType[*wire.Error](err); ok {
 		code = problem.Code
 	}
 	r.mu.Lock()

@@ -221,8 +221,8 @@ func hashToken(token string) []byte {
 // tokenUser is the user that a token claims to belong to; empty if it is no token.
 func tokenUser(token string) string {
 	rest, ok := strings.CutPrefix(token, tokenPrefix)
-	if end := strings.LastIndexByte(rest, '_'); ok && end > 0 {
-		return rest[:end]
+	if user, _, found := strings.CutLast(rest, "_"); ok && found {
+		return user
 	}
 	return ""
 }

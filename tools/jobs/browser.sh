@@ -19,7 +19,7 @@ fi
 printf '#!/bin/sh\nexec "%s" "$@"\n' "$(find_chromium)" >"$programs/chromium"
 chmod +x "$programs/chromium"
 
-axe_version=4.14.1
+axe_version=4.14.2
 axe_dir=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/axe-$axe_version
 axe=$axe_dir/node_modules/axe-core/axe.min.js
 if [ -f "$axe" ] || npm install --prefix "$axe_dir" --no-audit --no-fund --ignore-scripts \

@@ -3,7 +3,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 GO=${GO:-go}
-: "${NEWEST_GO:?run this as make release-check}"
 
 # shellcheck source=tools/jobs/flags.sh
 . tools/jobs/flags.sh
@@ -12,8 +11,7 @@ trap 'rm -rf "$work"' EXIT
 
 # step COMMAND... prints the output of a command in one piece, and notes a failure.
 step() {
-	local began=$SECONDS result=ok output name
-	name="$* ($("$GO" env GOVERSION))"
+	local began=$SECONDS result=ok output name=$*
 	if ! output=$("$@" 2>&1); then
 		result=FAILED
 		echo "$name" >>"$work/failed"
@@ -35,9 +33,6 @@ cross-build() (
 	"$GO" list -export "$quickly" ./... >/dev/null && "$GO" build "$quickly" -ldflags=-s ./cmd/... ./examples/...
 )
 
-# compile fills the build cache with all packages and their tests.
-compile() { "$GO" list -export -test ./... >/dev/null; }
-
 # Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
 in-idle-time() {
 	renice -n 10 -p $BASHPID >/dev/null # .ci/run says why not 19
@@ -45,20 +40,12 @@ in-idle-time() {
 	step cross-build windows amd64
 	step cross-build linux arm
 	step tools/outside/newest.sh
-	with-newest-go step compile
 }
-
-# with-newest-go COMMAND... runs a command with the newest Go.
-with-newest-go() (
-	export GOTOOLCHAIN=$NEWEST_GO
-	"$@"
-)
 
 have_real_deadlines=(upgrade data fields)
 wait_for_the_clock=(jobs schedules)
 mapfile -t others < <(sed -n 's/^job-\([a-z-]*\)().*/\1/p' tools/jobs/compat.sh |
 	grep -vxFf <(printf '%s\n' all "${have_real_deadlines[@]}" "${wait_for_the_clock[@]}"))
-newest_release=$(sed -n 's/^releases=(.* \(.*\))$/\1/p' tools/jobs/common.sh)
 
 in-idle-time &
 compat "${have_real_deadlines[@]}"
@@ -67,14 +54,6 @@ compat "${wait_for_the_clock[@]}" &
 compat "${others[@]}" &
 step make -s race STORIES=all
 wait
-
-# Beside the short suite, the newest Go repeats only what its version can change: how values are encoded, how real processes and
-# net/http behave, and how the functions of workflows are suspended. The release's binary that the checks have kept was built with the
-# older Go, so "data" also shows that the newer one reads what the older has stored.
-with-newest-go step make -s test-newest-go
-with-newest-go step make -s test-slow
-with-newest-go step make -s test-all PACKAGES=./workflow/...
-FROM=$newest_release with-newest-go compat data services workflows fields
 
 if [ -s "$work/failed" ]; then
 	sed 's/^/FAILED: /' "$work/failed"

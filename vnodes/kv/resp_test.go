@@ -160,8 +160,8 @@ func redisKeys(t *testing.T, r *redis.Client) {
 		t.Errorf("keys: %q, %v", keys, err)
 	}
 	seen := map[string]bool{}
-	for it := r.Scan(ctx, 0, "key:*9", 100).Iterator(); it.Next(ctx); {
-		seen[it.Val()] = true
+	for key := range r.Scan(ctx, 0, "key:*9", 100).Iterator().Vals(ctx) {
+		seen[key] = true
 	}
 	if len(seen) != 250 {
 		t.Errorf("scan saw %d keys", len(seen))

@@ -1,7 +1,7 @@
 // The peers of `make bench NAME=workflows`: a module of its own, so that what they need is not what Ringcore needs.
 module github.com/ringcore/ringcore/tools/bench/rivals
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/dbos-inc/dbos-transact-golang v1.9.0

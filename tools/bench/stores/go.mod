@@ -1,7 +1,7 @@
 // The peers of `make bench NAME=sustained`: a module of its own, so that what they need is not what Ringcore needs.
 module github.com/ringcore/ringcore/tools/bench/stores
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7

@@ -58,6 +58,7 @@ func parseCron(expression string) (*cron.SpecSchedule, error) {
 		if err := checkDays(fields[2], fields[4]); err != nil {
 			return nil, err
 		}
+		expression = listOverhangs(fields)
 	}
 	parsed, err := cron.MustNewParser(cronSyntax).Parse(expression)
 	if err != nil {

@@ -109,7 +109,7 @@ func (h *outbound) attempt(ctx context.Context) error {
 		return err
 	}
 	d.Enter("tail")
-	for round := 0; round < tailRounds; round++ {
+	for range tailRounds {
 		for _, x := range h.shares {
 			hs.Pacer.Count(ctx, x.v.Store) // on a busy disk that takes as long as a round, and must not be left to the seal
 		}

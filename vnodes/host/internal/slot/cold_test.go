@@ -112,7 +112,7 @@ func TestWritesAreNotPromptWhileReadsWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		for i := 0; i < coldRecords; i++ {
+		for i := range coldRecords {
 			if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
 				t.Fatal(err)
 			}
