@@ -46,7 +46,7 @@ type Manager struct {
 	rounds   *cut.Part
 
 	started time.Time
-	lacked  sync.Map    // by service.VnodeID, the recovering slots whose service a replica has lacked; see awaitsReplicas
+	lacked  *sync.Map   // by service.VnodeID, the recovering slots whose service a replica has lacked; see awaitsReplicas
 	frozen  atomic.Bool // see Freeze
 	idle    *idleFiles
 }
@@ -80,7 +80,8 @@ func (m *Manager) EndsTransaction(serviceID uint32, cmd []byte) bool {
 
 // newManager makes the parts, none of which runs yet. It closes e if it fails.
 func newManager(e *env.Env) (*Manager, error) {
-	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
+	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), lacked: new(sync.Map)}
+	m.idle = &idleFiles{make(map[service.VnodeID]storage.Digest)}
 	if err := m.compose(); err != nil {
 		e.Stop()
 		return nil, errors.Join(err, e.Close())
