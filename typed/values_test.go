@@ -228,11 +228,6 @@ func TestArgumentsThatWouldDoHarmAreRefused(t *testing.T) {
 			return len(b.Posts), nil
 		})),
 		typed.Command[reading, int]{Service: "board", Name: "measure"}.By(func(_ *ringcore.Tx, r reading) (int, error) { return r.Degrees, nil }))
-	tagIgnored := !strings.Contains(string(must(json.Marshal(reading{}))), "°C") // up to Go 1.26
-	tagStatus, tagReply := http.StatusOK, "21"
-	if tagIgnored {
-		tagStatus, tagReply = http.StatusBadRequest, "no field"
-	}
 	ringcoretest.Simulate(t, 1, with(service), func(t *testing.T, c *ringcoretest.Cluster) {
 		for _, tt := range []struct {
 			method, body string
@@ -241,7 +236,7 @@ func TestArgumentsThatWouldDoHarmAreRefused(t *testing.T) {
 		}{
 			{"pin", string(nested(9998)), http.StatusBadRequest, "1000 levels"},
 			{"pin", string(nested(1000)), http.StatusOK, "1"},
-			{"measure", `{"°C":21}`, tagStatus, tagReply},
+			{"measure", `{"°C":21}`, http.StatusOK, "21"},
 			{"measure", `{"Degrees":21}`, http.StatusOK, "21"},
 			{"measure", `{"Log":[{},{"At":"today"}]}`, http.StatusBadRequest, `Log.At\" is not valid: a time`},
 			{"measure", `{"Photo":"?"}`, http.StatusBadRequest, `Photo\" is not valid`},

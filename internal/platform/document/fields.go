@@ -17,7 +17,7 @@ type Field struct {
 	Omitted  bool   // when empty or zero
 	Indirect bool   // it lies behind an embedded pointer
 	BadName  string // the name in its tag, if encoding/json ignores that
-	Alias    string // its name in the other of Go 1.26 and 1.27, if they read its tag differently
+	Alias    string // its name in Go 1.26, if that ignores the name in its tag
 
 	exactCase bool // it is not read from a name in another case
 	tagged    bool // its tag names it
@@ -68,13 +68,13 @@ func FieldNamed(t reflect.Type, name string) *Field {
 }
 
 // indexIgnoringCase finds the field that reads a member whose name differs in case; -1 if there is none. Of several,
-// Go 1.26 takes the first, and Go 1.27 the first of the least deeply embedded.
+// it is the first of the least deeply embedded.
 func indexIgnoringCase(fields []Field, name string) int {
 	best := -1
 	for i := range fields {
 		switch f := &fields[i]; {
 		case f.exactCase, !strings.EqualFold(f.Name, name):
-		case best < 0, onV2 && len(f.Index) < len(fields[best].Index):
+		case best < 0, len(f.Index) < len(fields[best].Index):
 			best = i
 		}
 	}

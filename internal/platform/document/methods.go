@@ -3,18 +3,11 @@ package document
 import (
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"reflect"
 	"runtime"
 	"strings"
 )
-
-// OnV2 reports whether encoding/json is built on encoding/json/v2, as it is by default since Go 1.27. It then calls
-// more methods, and reads tags differently. GOEXPERIMENT can switch that either way, so Go's version does not tell.
-func OnV2() bool { return onV2 }
-
-const jsontextPath = "encoding/json/jsontext"
-
-var onV2 = reflect.TypeFor[json.RawMessage]().PkgPath() == jsontextPath
 
 // Method is a kind of method to which encoding/json leaves the writing or reading of a value.
 type Method uint8
@@ -29,13 +22,12 @@ const (
 // Marshaler returns the kind of method of t with which encoding/json writes it. Pass a pointer type to include the
 // methods that have pointer receivers. This and [Unmarshaler] are the only list of those methods.
 func Marshaler(t reflect.Type) Method {
-	streams := isStreaming(t.MethodByName("MarshalJSONTo"))
 	switch {
 	case isNumber(t):
 		return NoMethod
-	case streams, implements[json.Marshaler](t):
+	case implements[jsonv2.MarshalerTo](t), implements[json.Marshaler](t):
 		return JSONMethod
-	case onV2 && implements[encoding.TextAppender](t), implements[encoding.TextMarshaler](t):
+	case implements[encoding.TextAppender](t), implements[encoding.TextMarshaler](t):
 		return TextMethod
 	}
 	return NoMethod
@@ -43,11 +35,10 @@ func Marshaler(t reflect.Type) Method {
 
 // Unmarshaler returns the kind of method of t, usually a pointer type, with which encoding/json reads into it.
 func Unmarshaler(t reflect.Type) Method {
-	streams := isStreaming(t.MethodByName("UnmarshalJSONFrom"))
 	switch {
 	case isNumber(t):
 		return NoMethod
-	case streams, implements[json.Unmarshaler](t):
+	case implements[jsonv2.UnmarshalerFrom](t), implements[json.Unmarshaler](t):
 		return JSONMethod
 	case ReadsText(t):
 		return TextMethod
@@ -60,7 +51,7 @@ func ReadsText(t reflect.Type) bool { return implements[encoding.TextUnmarshaler
 
 // MarshalText returns the text that encoding/json gets from the method of v; ok is false if v has no such method.
 func MarshalText(v any) (text []byte, ok bool, err error) {
-	if appender, ok := v.(encoding.TextAppender); ok && onV2 {
+	if appender, ok := v.(encoding.TextAppender); ok {
 		text, err = appender.AppendText(nil)
 		return text, true, err
 	}
@@ -76,7 +67,7 @@ func MarshalText(v any) (text []byte, ok bool, err error) {
 func MayUnmarshal(t reflect.Type) bool { return mayUnmarshal(t, runtime.Version()) }
 
 func mayUnmarshal(t reflect.Type, goVersion string) bool {
-	if strings.HasPrefix(goVersion, "go1.26") || strings.HasPrefix(goVersion, "go1.27") {
+	if strings.HasPrefix(goVersion, "go1.27") {
 		return Unmarshaler(t) != NoMethod
 	}
 	return t.NumMethod() > 0
@@ -84,18 +75,7 @@ func mayUnmarshal(t reflect.Type, goVersion string) bool {
 
 func implements[I any](t reflect.Type) bool { return t.Implements(reflect.TypeFor[I]()) }
 
-// isStreaming reports whether a method that was looked up takes the encoder or decoder of package jsontext. Such methods
-// are found by name, since a module for Go 1.26 cannot refer to their interfaces. The names must be constants where they
-// are looked up, or the linker keeps all methods of the program.
-func isStreaming(m reflect.Method, found bool) bool {
-	if !found || m.Type.NumIn() == 0 {
-		return false
-	}
-	last := m.Type.In(m.Type.NumIn() - 1)
-	return last.Kind() == reflect.Pointer && last.Elem().PkgPath() == jsontextPath
-}
-
-// isNumber is for json.Number, whose methods in Go 1.27 do what encoding/json itself does in Go 1.26.
+// isNumber is for json.Number, whose methods only write and read a number.
 func isNumber(t reflect.Type) bool {
 	return t == reflect.TypeFor[json.Number]() || t == reflect.TypeFor[*json.Number]()
 }

@@ -57,16 +57,10 @@ func usualName(name string) bool {
 
 // aliasOf returns the [Field.Alias] of a field whose tag has that name.
 func aliasOf(f reflect.StructField, name string) string {
-	switch {
-	case usualName(name):
+	if usualName(name) {
 		return ""
-	case onV2:
-		return f.Name
-	case !strings.ContainsAny(name, notInNames):
-		return name
 	}
-	end := strings.IndexFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsNumber(r) })
-	return name[:end] // of a malformed name, Go 1.27 takes the first word
+	return f.Name
 }
 
 // effect is what a tag makes encoding/json do with its field.

@@ -41,11 +41,7 @@ func Fingerprint(method string, args reflect.Value) (_ Hash, ok bool) {
 
 // Matches reports whether stored is the Fingerprint of the arguments, whichever version of Go has made it.
 func Matches(stored Hash, method string, args reflect.Value) bool {
-	other := asGo127
-	if document.OnV2() {
-		other = asGo126
-	}
-	return slices.ContainsFunc([]spelling{ownGo, other}, func(s spelling) bool {
+	return slices.ContainsFunc([]spelling{ownGo, asGo126}, func(s spelling) bool {
 		sum, ok := fingerprint(method, args, s)
 		return ok && sum == stored
 	})
@@ -62,7 +58,6 @@ func (r replacement) in(text string) string { return strings.ReplaceAll(text, r.
 var (
 	ownGo   = spelling{}
 	asGo126 = spelling{replacement{"jsontext.Value", "json.RawMessage"}, replacement{"\ufffd", `\ufffd`}}
-	asGo127 = spelling{replacement{"json.RawMessage", "jsontext.Value"}, replacement{`\ufffd`, "\ufffd"}}
 )
 
 func fingerprint(method string, args reflect.Value, s spelling) (_ Hash, ok bool) {

@@ -9,7 +9,7 @@ import (
 )
 
 // Go 1.26 ignores a name such as "°C" in a tag and writes the field's Go name, while Go 1.27 writes "°C". A program
-// must read its data after it was built with the other version, so such members are renamed before they are decoded.
+// must read what it stored when it was built with 1.26, so such members are renamed before they are decoded.
 
 // hasAlias reports whether t is a struct with such a field.
 func hasAlias(t reflect.Type) bool {
@@ -23,9 +23,6 @@ func withOwnNames(t reflect.Type, text []byte) []byte {
 
 // WithStableNames returns the JSON that Marshal has made of a t with the names that Go 1.26 writes, for a stored hash.
 func WithStableNames(t reflect.Type, text []byte) []byte {
-	if !document.OnV2() {
-		return text
-	}
 	return withNames(t, text, func(f *document.Field) (from, to string) { return f.Name, f.Alias })
 }
 

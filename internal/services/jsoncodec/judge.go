@@ -25,7 +25,6 @@ const (
 	whyUnexported = "is not exported, so it is not encoded: export it, or tag it `json:\"-\"` if it need not be kept"
 	whyHidden     = "has the same name in JSON as another field, so it is not encoded: give it a name of its own in a tag"
 	whyFormat     = "has the option format in its tag, which Go 1.26 ignores and Go 1.27 refuses: remove it"
-	whyEmbed      = "has the option embed in its tag, which Go 1.26 ignores, so that Go 1.27 stores it in another form: remove it, unless Go 1.27 has stored the values"
 )
 
 // judgment is what can be told from a type alone about encoding its values. It is zero for an ordinary type.
@@ -131,13 +130,10 @@ func (j *judgment) checkStruct(t reflect.Type) {
 // checkTags doubts the options of tags with which Go 1.27 could not read what Go 1.26 has stored.
 func (j *judgment) checkTags(t reflect.Type) {
 	for _, f := range document.UnusualTags(t) {
-		j.lossy = j.lossy || document.OnV2() // only encoding/json knows all that the tag does
+		j.lossy = true // only encoding/json knows all that the tag does
 		for _, option := range document.TagOf(f).Others {
-			switch {
-			case strings.HasPrefix(option, "format:"):
+			if strings.HasPrefix(option, "format:") {
 				j.doubts = append(j.doubts, Doubt{nameOf(t, f), whyFormat})
-			case option == "embed" && !f.Anonymous && !document.OnV2():
-				j.doubts = append(j.doubts, Doubt{nameOf(t, f), whyEmbed})
 			}
 		}
 	}

@@ -17,13 +17,13 @@ var (
 
 // mayHaveReplaced reports whether the encoder of data may have replaced a byte.
 func mayHaveReplaced(data []byte) bool {
-	return bytes.Contains(data, replacementEscape) || document.OnV2() && bytes.Contains(data, replacementCharacter)
+	return bytes.Contains(data, replacementEscape) || bytes.Contains(data, replacementCharacter)
 }
 
 // MarkReplaced returns the JSON of v with the escape for U+FFFD, if bytes of v were replaced. Whoever decodes and encodes
 // it again then gets another text, and so notices the loss with either version of Go.
 func (s *Shape) MarkReplaced(v any, text []byte) []byte {
-	if !document.OnV2() || s.Verify(nil, v, text).Why != whyNotUTF8 {
+	if s.Verify(nil, v, text).Why != whyNotUTF8 {
 		return text
 	}
 	return bytes.ReplaceAll(text, replacementCharacter, replacementEscape)
@@ -35,7 +35,7 @@ func replacedInside(written, read reflect.Value, before, after []byte) bool {
 	if bytes.Count(before, replacementEscape) > bytes.Count(after, replacementEscape) {
 		return true
 	}
-	if !document.OnV2() || !bytes.Contains(before, replacementCharacter) {
+	if !bytes.Contains(before, replacementCharacter) {
 		return false
 	}
 	if document.Marshaler(reflect.PointerTo(written.Type())) == document.TextMethod {

@@ -24,9 +24,6 @@ func DecodeStrictly(t reflect.Type, text []byte) (reflect.Value, error) {
 // FromCaller returns an HTTP caller's JSON of a t with the names that this version of Go reads. A caller may be older than
 // the program's move to Go 1.27, and use the names of 1.26.
 func FromCaller(t reflect.Type, text []byte) []byte {
-	if !document.OnV2() {
-		return text
-	}
 	return withOwnNames(t, text)
 }
 
