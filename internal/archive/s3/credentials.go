@@ -28,7 +28,7 @@ func rereading(first aws.CredentialsProvider) aws.CredentialsProvider {
 			}
 		}
 		credentials, err := source.Retrieve(ctx)
-		stale = err != nil || !credentials.CanExpire
+		stale = err != nil || !credentials.CanExpire || credentials.Expired() // the SDK returns expired ones that it cannot renew
 		if stale {
 			credentials.CanExpire = true
 			credentials.Expires = time.Now().Add(rereadEvery)

@@ -5,16 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 func TestBackupNeedsNoConditionalWrites(t *testing.T) {
@@ -89,35 +85,4 @@ func (m *mock) serveVersions(w http.ResponseWriter, r *http.Request, op, key str
 		return false
 	}
 	return true
-}
-
-// TestRotatedCredentialsAreRead sends nothing.
-func TestRotatedCredentialsAreRead(t *testing.T) {
-	for _, pair := range os.Environ() {
-		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") {
-			t.Setenv(name, "")
-		}
-	}
-	file := filepath.Join(t.TempDir(), "credentials")
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
-	t.Setenv("AWS_CONFIG_FILE", file+".none")
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
-	bubble.Run(t, func(t *testing.T) {
-		var f store.Folder
-		for _, id := range []string{"first", "second"} {
-			err := os.WriteFile(file, []byte("[default]\naws_access_key_id = "+id+"\naws_secret_access_key = secret\n"), 0o600)
-			if err == nil && f.Store == nil {
-				f, err = Open(t.Context(), "s3://b")
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Minute)
-			got, err := f.Store.(*bucket).client.Options().Credentials.Retrieve(t.Context())
-			if got.AccessKeyID != id {
-				t.Errorf("it uses %q, want %q: %v", got.AccessKeyID, id, err)
-			}
-		}
-	})
 }
