@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// An overhang is a range that wraps, and begins above its field's highest value or ends below the lowest, such as the hours 24-2
-// or 24/2. Releases up to 9 took those, so stored schedules may have them. The library refuses them, and gets their values as a list.
+// An overhang is a range that wraps, and begins above its field's highest value or ends below the lowest, such as the hours 24-2,
+// or 24/2, which means 24-23/2. Releases up to 9 took those, so stored schedules may have them. The library refuses them, and gets
+// their values as a list.
 
 // field describes one of the five fields of an expression.
 type field struct {
@@ -25,7 +26,7 @@ var cronFields = [5]field{
 	{low: 0, high: 7, names: "sun mon tue wed thu fri sat"},
 }
 
-var rangeItem = regexp.MustCompile(`^(\w{1,3})(?:-(\w{1,3}))?(?:/([1-9]\d?))?$`)
+var rangeItem = regexp.MustCompile(`^(\+?0*\w{1,3})(?:-(\+?0*\w{1,3}))?(?:/(\+?0*[1-9]\d?))?$`)
 
 // listOverhangs joins the five fields of an expression, with a list in place of each overhang.
 func listOverhangs(texts []string) string {
