@@ -27,8 +27,8 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// Replicas compare bytes, and digests and IDs are made of them. After a change of the generator, take the new sum from
-// one version of Go, and check it with the other.
+// Replicas compare bytes, and digests and IDs are made of them. Go 1.26 gives the same sum. After a change of the
+// generator, take the new sum from code that is otherwise unchanged.
 func TestEachGoEncodesAndJudgesAlike(t *testing.T) {
 	g := &generator{Rand: rand.New(rand.NewPCG(1, 0)), odd: oddLeaves, names: usualNames, options: usualOptions}
 	sum := sha256.New()

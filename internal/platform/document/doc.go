@@ -3,5 +3,5 @@
 //
 // A [Shape] knows how encoding/json reads a Go type. It checks and weighs JSON without decoding it. [Fields] is
 // the one table of how encoding/json names the fields of a struct, and [Marshaler] and [Unmarshaler] are the one list
-// of the methods that it calls. All follow the version of Go with which the program is built.
+// of the methods that it calls.
 package document
