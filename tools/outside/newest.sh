@@ -23,8 +23,7 @@ builds_after() {
 
 builds_after -u $hashicorp/raft $hashicorp/memberlist $hashicorp/raft-boltdb/v2 # not ./...: no proxy has this checkout
 
-go mod edit -dropexclude $hashicorp/raft-boltdb/v2@v2.3.1
-go get $hashicorp/raft-boltdb/v2@v2.3.1
+go mod edit -dropexclude $hashicorp/raft-boltdb/v2@v2.3.1 -require $hashicorp/raft-boltdb/v2@v2.3.1
 builds_after $hashicorp/raft-boltdb/v2@v2.3.0
 
 # Up to release 9, ringcore new wrote this line instead.
