@@ -16,9 +16,9 @@ require (
 	github.com/google/pprof v0.0.0-20261213200306-ca7c90aa472b
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-msgpack/v2 v2.1.5
-	github.com/hashicorp/memberlist v0.7.0
-	github.com/hashicorp/raft v1.8.0
-	github.com/hashicorp/raft-boltdb/v2 v2.3.0 // v2.3.1 does not build with these raft and memberlist: see "Dependencies" in docs/versions.md
+	github.com/hashicorp/memberlist v0.6.0
+	github.com/hashicorp/raft v1.7.3 // with v1.8, or memberlist v0.7, older programs do not build: see "Dependencies" in docs/versions.md
+	github.com/hashicorp/raft-boltdb/v2 v2.3.0 // v2.3.1 rules out the newest raft and memberlist: see "Dependencies" in docs/versions.md
 	github.com/klauspost/compress v1.21.1
 	github.com/netresearch/go-cron v0.19.0
 	github.com/prometheus/client_golang v1.25.0
@@ -72,7 +72,7 @@ require (
 	github.com/google/uuid v1.6.0 // indirect
 	github.com/hashicorp/errwrap v1.1.0 // indirect
 	github.com/hashicorp/go-immutable-radix v1.3.1 // indirect
-	github.com/hashicorp/go-metrics v0.7.0 // indirect
+	github.com/hashicorp/go-metrics v0.6.1 // indirect
 	github.com/hashicorp/go-multierror v1.1.1 // indirect
 	github.com/hashicorp/go-sockaddr v1.0.7 // indirect
 	github.com/hashicorp/golang-lru v1.0.2 // indirect

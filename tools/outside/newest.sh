@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks both remedies of docs/versions.md for raft-boltdb, by builds in a module that ringcore new
+# Checks both remedies of docs/versions.md for the newest raft and memberlist, by builds in a module that ringcore new
 # has written. It needs the network, and `make release-check` runs it.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -21,11 +21,9 @@ builds_after() {
 	cp "$work/go.mod" "$work/go.sum" .
 }
 
+builds_after $hashicorp/raft@latest
+builds_after $hashicorp/memberlist@latest
 builds_after -u $hashicorp/raft $hashicorp/memberlist $hashicorp/raft-boltdb/v2 # not ./...: no proxy has this checkout
 
-go mod edit -dropexclude $hashicorp/raft-boltdb/v2@v2.3.1 -require $hashicorp/raft-boltdb/v2@v2.3.1
-builds_after $hashicorp/raft-boltdb/v2@v2.3.0
-
-# Up to release 9, ringcore new wrote this line instead.
-go mod edit -dropexclude $hashicorp/raft-boltdb/v2@v2.3.1 -replace $hashicorp/go-metrics=$hashicorp/go-metrics@v0.6.1
-builds_after -u $hashicorp/raft $hashicorp/memberlist $hashicorp/raft-boltdb/v2
+go mod edit -dropreplace $hashicorp/go-metrics
+builds_after $hashicorp/raft@latest $hashicorp/memberlist@latest $hashicorp/raft-boltdb/v2@v2.3.0

@@ -85,15 +85,15 @@ func isCheckout(dir string) bool {
 	return err == nil && moduleLine.Match(mod)
 }
 
-// exclusion works only in the main module, so Ringcore's own go.mod cannot have it.
-const exclusion = `// This keeps the module building after go get -u: see "Dependencies" in Ringcore's docs/versions.md.
-exclude github.com/hashicorp/raft-boltdb/v2 v2.3.1
+// metricsPin works only in the main module, so Ringcore's own go.mod cannot have it.
+const metricsPin = `// This keeps the module building after go get -u: see "Dependencies" in Ringcore's docs/versions.md.
+replace github.com/hashicorp/go-metrics => github.com/hashicorp/go-metrics v0.6.1
 `
 
 // moduleFiles returns the go.mod of a module with that path. With a checkout it has the checkout's requirements, and
 // comes with its go.sum, so that the module builds without go mod tidy and the downloads of that.
 func (s source) moduleFiles(path string) (map[string][]byte, error) {
-	mod := fmt.Appendf(nil, "module %s\n\ngo %s\n\n%s\n", path, goVersion, exclusion)
+	mod := fmt.Appendf(nil, "module %s\n\ngo %s\n\n%s\n", path, goVersion, metricsPin)
 	if s.Checkout == "" {
 		return map[string][]byte{"go.mod": fmt.Appendf(mod, "require %s %s\n", modulePath, s.Version)}, nil
 	}
