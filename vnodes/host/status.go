@@ -248,8 +248,8 @@ func (m *Manager) Recovering() (slots int) {
 // With disks, it waits only if that helps: if the slot has a leader, or all replicas are up and run its service.
 //
 // With memory storage, it also waits for a replica that is down, since the next restarts would erase the remaining copies. It
-// cannot wait for one that lacks the service, which only the rollout can change. That exception lasts until this node restarts, or
-// all nodes would become unready when the service reaches the last one.
+// cannot wait for one that lacks the service, which only the rollout can change. That exception lasts until this node restarts.
+// Otherwise all nodes would become unready when the service reaches the last one.
 func (m *Manager) awaitsReplicas(id service.VnodeID) bool {
 	cfg, r := &m.env.Config, m.slots.Ring()
 	replicas := r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r))
