@@ -38,7 +38,8 @@ func TestMatrix(t *testing.T) {
 	}
 	cells := matching(slices.Concat(singles(r, only != ""), triples(r)))
 	if os.Getenv("RINGCORE_TEST_PAIRS") != "" {
-		cells = append(cells, share(matching(pairs(r)), testenv.Count(t, pairsPerRun), testenv.Seed(t))...)
+		chosen := share(matching(pairs(r)), testenv.Count(t, pairsPerRun), testenv.Seed(t))
+		cells = slices.Concat(chosen, cells) // pairs find most faults, so they come first
 	}
 	if len(cells) == 0 {
 		t.Fatalf("ONLY matches no cell as a regular expression, and as a name: %v", noCell)
@@ -57,16 +58,22 @@ func share(cells []cell, most int, seed uint64) (chosen []cell) {
 	return chosen
 }
 
+// progressEvery is the number of cells between two lines of progress.
+const progressEvery = 100
+
 // summary counts the cells by what their trials have shown.
 type summary struct {
+	began time.Time
+	total int
+
 	mu       sync.Mutex
+	done     int
 	counts   map[string]int
 	examples map[string]string
 }
 
 func runInProcesses(t *testing.T, cells []cell) {
-	began := time.Now()
-	s := summary{counts: make(map[string]int), examples: make(map[string]string)}
+	s := summary{began: time.Now(), total: len(cells), counts: make(map[string]int), examples: make(map[string]string)}
 	queue := make(chan cell, len(cells))
 	for _, c := range cells {
 		queue <- c
@@ -93,8 +100,11 @@ func runInProcesses(t *testing.T, cells []cell) {
 			fmt.Printf("    0  known fault: %s\n", f.title)
 		}
 	}
-	fmt.Printf("%d cells in %v\n", len(cells), time.Since(began).Round(time.Second))
+	fmt.Printf("%d cells in %v\n", s.total, s.elapsed())
 }
+
+// failedResult is the result of a cell whose process has failed.
+const failedResult = "FAILED"
 
 // runInProcess returns the results that the cell's process has reported. It prints all output of one that fails.
 func runInProcess(t *testing.T, c cell) (results []string) {
@@ -110,7 +120,7 @@ func runInProcess(t *testing.T, c cell) (results []string) {
 	if err != nil {
 		t.Fail()
 		fmt.Printf("SEED=%d ONLY=%q fails:\n%s\n", testenv.Seed(t), c, output)
-		return append(results, "FAILED")
+		return append(results, failedResult)
 	}
 	if len(results) == 0 {
 		return []string{"clean"}
@@ -127,4 +137,10 @@ func (s *summary) add(c cell, results []string) {
 			s.examples[result] = c.String()
 		}
 	}
+	s.done++
+	if s.done%progressEvery == 0 {
+		fmt.Printf("%d of %d cells in %v, %d failed\n", s.done, s.total, s.elapsed(), s.counts[failedResult])
+	}
 }
+
+func (s *summary) elapsed() time.Duration { return time.Since(s.began).Round(time.Second) }
