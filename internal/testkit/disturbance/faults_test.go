@@ -1,7 +1,9 @@
 package disturbance
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
@@ -31,4 +33,32 @@ func TestFaultOfANodesLinksCoversNewNodes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The judges expect a worker's tries to go on through a brief isolation, also if another row follows it.
+func TestBriefIsolationEndsOnlyItself(t *testing.T) {
+	t.Parallel()
+	const brief, lasting = "brief isolation of a worker", "isolation of a worker"
+	testcluster.Simulate(t, 1, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		w := c.StartWorker(testcluster.WorkerProgram{Run: func(ctx context.Context, _ testcluster.WorkerProcess) error {
+			<-ctx.Done()
+			return nil
+		}})
+		stage := &Stage{t: t, c: c, members: c.Nodes()}
+		isIsolated := func() bool { return c.World().Link(w.Machine(), c.Machine(c.Node(0))).Broken }
+		for rows, want := range map[[2]string]bool{{brief, brief}: false, {brief, lasting}: true, {lasting, brief}: true} {
+			for _, name := range rows {
+				Named(name).begin(&scene{Stage: stage, worker: w})
+			}
+			time.Sleep(briefIsolation - time.Second)
+			if !isIsolated() {
+				t.Errorf("%q has ended early", rows)
+			}
+			time.Sleep(2 * time.Second)
+			if got := isIsolated(); got != want {
+				t.Errorf("after %q, isolated is %v", rows, got)
+			}
+			c.Heal()
+		}
+	})
 }
