@@ -69,12 +69,23 @@ func checkRegular(o *object) error {
 	}
 	v := violations[0]
 	text := fmt.Sprintf("a read of %s is wrong (%s):", v.Key, v.Fault)
-	for _, op := range v.Ops {
+	for _, op := range slices.Concat(failedWritesOf(v, ops), v.Ops) {
 		if op.End > 0 { // else it is the key's initial state
 			text += fmt.Sprint("\n\t", o.calls[op.Client])
 		}
 	}
 	return errors.New(text)
+}
+
+// failedWritesOf returns the writes that are said to have failed, and whose value a read of the violation has returned.
+func failedWritesOf(v history.Violation, ops []history.Op) (writes []history.Op) {
+	for _, op := range ops {
+		returnsIt := func(read history.Op) bool { return read.Kind == history.Get && read.Value == op.Value }
+		if op.Kind == history.Put && op.Outcome == history.Failed && slices.ContainsFunc(v.Ops, returnsIt) {
+			writes = append(writes, op)
+		}
+	}
+	return writes
 }
 
 // checkWhole is checkRegular, and checks that a Transact of unknown outcome has left all its writes or none.
