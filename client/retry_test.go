@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"testing"
 	"time"
@@ -44,6 +45,28 @@ func TestRefusedRetryIsMaybe(t *testing.T) {
 			f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return code, "" })
 			if _, err := f.client().Increment(t.Context(), "b", []byte("a"), 1, WriteOptions{}); !errors.Is(err, ErrMaybe) {
 				t.Errorf("after %v: %v", code, err)
+			}
+		}
+	})
+}
+
+// No log knows the first try of a blind write to a quorum bucket, so no answer to its retry can say that it has had no effect.
+func TestFailedRetryOfABlindWriteLeavesItsOutcomeOpen(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		for first, want := range map[wire.Code]error{wire.Maybe: ErrMaybe, wire.QuorumNotMet: ErrQuorum, wire.Moved: nil} {
+			for _, retry := range []wire.Code{wire.Refused, wire.Forbidden, wire.BadRequest, wire.ClockAhead, wire.Internal} {
+				f := newCluster(t, 3, 3)
+				next := first
+				f.setRefuse(func(_ *node, frame *wire.Frame) (code wire.Code, _ string) {
+					if frame.Op == wire.OpCommand {
+						code, next = next, retry
+					}
+					return code, ""
+				})
+				err := f.client().Put(t.Context(), "b", []byte("a"), []byte("1"), WriteOptions{})
+				if !errors.Is(err, cmp.Or[error](want, &Error{Code: retry})) {
+					t.Errorf("after %v and %v: %v", first, retry, err)
+				}
 			}
 		}
 	})

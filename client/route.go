@@ -175,8 +175,8 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 		case e.Code == wire.Maybe && r.call.Age > 0 && !late: // the cluster cannot tell either
 			return true, cmp.Or(to.unmet, err)
 		case !c.again(e.Code, r.repeatable()):
-			if (to.ran != nil || to.unmet != nil && r.op == wire.OpCommand) && turnedAway(e.Code, r) {
-				return true, c.finalError(ctx, r, to) // this try did not run; an earlier one may have, or has on too few replicas
+			if (to.ran != nil || to.unmet != nil && r.op == wire.OpCommand) && r.leavesOpen(e.Code) {
+				return true, c.finalError(ctx, r, to) // an earlier try may have run, or has on too few replicas
 			}
 			return true, err
 		case e.Code == wire.Maybe || e.Code == wire.Deadline && r.once:
@@ -198,10 +198,16 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 	return false, nil
 }
 
-// turnedAway reports whether code is a node's refusal of one try, which says nothing about earlier ones.
-func turnedAway(code wire.Code, r *request) bool {
-	return code == wire.Unavailable || code == wire.DiskFull || code == wire.Overload ||
-		r.once && (code == wire.Forbidden || code == wire.ClockAhead)
+// leavesOpen reports whether code is the failure of one try, which says nothing about earlier ones. Only a leader that
+// recognizes the retry of a command can answer for all its tries, and only if the retry has reached it.
+func (r *request) leavesOpen(code wire.Code) bool {
+	switch code {
+	case wire.Unavailable, wire.DiskFull, wire.Overload:
+		return true
+	case wire.Forbidden, wire.ClockAhead:
+		return r.op == wire.OpCommand
+	}
+	return r.op == wire.OpCommand && !r.once
 }
 
 // attempt sends r to one node. A slow query is hedged if to is not nil. A node that is

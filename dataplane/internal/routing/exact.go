@@ -29,7 +29,7 @@ func (o *operation) planExact(me int) {
 			Call: o.agedCall(), FirstSent: o.firstSent(), Deadline: o.deadline, Caller: o, Replier: (*ownReplica)(o),
 			Exact: true, Hasty: o.tries == 0 && o.from == "",
 		})
-	case o.from != "" || o.noHop():
+	case o.isForwarded():
 		o.decline(me)
 	default:
 		o.askReplica(-1)
@@ -121,12 +121,12 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	} else if len(body) > 0 {
 		o.noteCause(code, body)
 	}
-	forwarded := o.from != "" || o.noHop()
+	forwarded := o.isForwarded()
 	switch v := judge(code); {
 	case forwarded && better >= 0 && node == o.r.Self && !o.noHop() && o.slots[better].Node != o.from && o.r.Up(o.slots[better].Node):
 		o.askReplica(better)
 	case v == final && o.call.Flags&wire.CallDeliver != 0 && o.leavesOpen(code): // the first try may arrive yet
-		o.finishOpen(code, body)
+		o.finish(wire.Maybe, mayHaveRun(code, body))
 	case forwarded, v == final:
 		o.finish(code, body)
 	case code == wire.Overload && o.ran: // giving up would leave the caller with "maybe"

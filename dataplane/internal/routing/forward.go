@@ -139,7 +139,7 @@ func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, bod
 		o.ran = true
 		o.forward() // that coordinator may be the one that is disconnected
 	case v == final && o.leavesOpen(code):
-		o.finishOpen(code, body)
+		o.finish(wire.Maybe, mayHaveRun(code, body))
 	case v == final, v == unsure && !o.repeatable(), o.noHop():
 		o.finish(code, body)
 	case o.timedOut(code):
@@ -152,11 +152,12 @@ func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, bod
 
 // leavesOpen reports whether code is the failure of a retry that says nothing of the try before, which may have run.
 func (o *operation) leavesOpen(code wire.Code) bool {
-	return o.ran && o.op == wire.OpCommand && code != wire.OK && code != wire.QuorumNotMet
+	return o.ran && o.op == wire.OpCommand && code != wire.OK && code != wire.QuorumNotMet && code != wire.Maybe
 }
 
-func (o *operation) finishOpen(code wire.Code, body []byte) {
-	o.finish(wire.Maybe, message("the command may have run, and its retry has failed: %s: %s", code, body))
+// mayHaveRun returns the text of the Maybe that replaces such a failure.
+func mayHaveRun(code wire.Code, body []byte) []byte {
+	return message("the command may have run, and its retry has failed: %s: %s", code, body)
 }
 
 // full reports whether a live replica rejected the operation for lack of disk or queue space.

@@ -185,3 +185,34 @@ func TestFailedRetryLeavesOutcomeOpen(t *testing.T) {
 		})
 	}
 }
+
+// Node a stores the write, and must run it again, because the others have a newer stamp. It then turns it away. Node x
+// knows only what a tells it.
+func TestCoordinatorThatHasRunAWriteSaysSo(t *testing.T) {
+	for _, code := range []wire.Code{wire.Overload, wire.DiskFull, wire.NotReadable, wire.Unavailable} {
+		bubble.Run(t, func(t *testing.T) {
+			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
+			c.nodes["b"].put(partitionOf("k"), "k", "0", 100, false)
+			c.nodes["c"].put(partitionOf("k"), "k", "0", 100, false)
+			c.gate([]ring.NodeID{"a", "b", "c"}, func(r *wire.Request) wire.Code {
+				if r.Op == wire.OpCommand && c.nodes["a"].value("k", "") != "" {
+					return code
+				}
+				return wire.OK
+			})
+			_, err := c.command("x", "put 1")
+			wantCode(t, err, wire.Maybe, "")
+		})
+	}
+}
+
+// A rollback may have removed the service since the first try.
+func TestNodeWithoutTheServiceDoesNotDecideARetry(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
+		for age, want := range map[time.Duration]wire.Code{0: wire.BadRequest, time.Second: wire.Unavailable} {
+			_, err := c.nodes["a"].router.Command(t.Context(), "another", wire.Call{Bucket: "b", Key: []byte("k"), Age: age})
+			wantCode(t, err, want, "no such service")
+		}
+	})
+}

@@ -103,6 +103,9 @@ func (o *operation) heard(node ring.NodeID, code wire.Code) {
 
 // finish answers the caller and ends the operation.
 func (o *operation) finish(code wire.Code, body []byte) {
+	if o.leavesOpen(code) && o.senderIsUnaware() {
+		code, body = wire.Maybe, mayHaveRun(code, body)
+	}
 	o.r.load.give(&o.call, o.slowQuery)
 	if code == wire.Deadline && o.op == wire.OpQuery && o.from == "" && o.mayBeSlow() {
 		body = message("%s; %s", body, slowcall.QueryAdvice)
@@ -112,6 +115,12 @@ func (o *operation) finish(code wire.Code, body []byte) {
 	}
 	o.reply(code, body)
 }
+
+// senderIsUnaware reports whether another node or a client does the routing, and has sent the command as its first try. It
+// learns only from the reply that this node has run it, and would take any other failure for a sign that nothing has run.
+func (o *operation) senderIsUnaware() bool { return o.isForwarded() && o.call.Age == 0 }
+
+func (o *operation) isForwarded() bool { return o.from != "" || o.noHop() }
 
 // reply answers the caller, also of an operation that was not admitted.
 func (o *operation) reply(code wire.Code, body []byte) {

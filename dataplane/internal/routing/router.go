@@ -126,6 +126,9 @@ func (r *Router) do(o *operation) {
 	}
 	info, ok := r.Local.Service(o.service)
 	switch {
+	case !ok && o.call.Age > 0: // the sender would take BadRequest for the outcome of its earlier tries too
+		o.finish(wire.Unavailable, message("this node knows no such service"))
+		return
 	case !ok:
 		o.finish(wire.BadRequest, message("this node knows no such service"))
 		return
