@@ -37,7 +37,7 @@ func TestRetryOfALostCommand(t *testing.T) {
 
 func TestRefusedRetryIsMaybe(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		for _, code := range []wire.Code{wire.Maybe, wire.Unavailable, wire.Forbidden, wire.DiskFull} {
+		for _, code := range []wire.Code{wire.Maybe, wire.Unavailable, wire.Forbidden, wire.DiskFull, wire.WrongCluster, wire.NotMember} {
 			f := newCluster(t, 3, 3)
 			f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
 			owner := f.owner("a", 0)
@@ -50,12 +50,19 @@ func TestRefusedRetryIsMaybe(t *testing.T) {
 	})
 }
 
-// No log knows the first try of a blind write to a quorum bucket, so no answer to its retry can say that it has had no effect.
+// No log need know the first try of a blind write, even if the client takes its bucket for exact. So no answer to its retry can
+// say that it has had no effect.
 func TestFailedRetryOfABlindWriteLeavesItsOutcomeOpen(t *testing.T) {
+	t.Run("quorum", func(t *testing.T) { failRetriesOfBlindWrites(t, false) })
+	t.Run("exact", func(t *testing.T) { failRetriesOfBlindWrites(t, true) })
+}
+
+func failRetriesOfBlindWrites(t *testing.T, exact bool) {
 	bubble.Run(t, func(t *testing.T) {
 		for first, want := range map[wire.Code]error{wire.Maybe: ErrMaybe, wire.QuorumNotMet: ErrQuorum, wire.Moved: nil} {
 			for _, retry := range []wire.Code{wire.Refused, wire.Forbidden, wire.BadRequest, wire.ClockAhead, wire.Internal} {
 				f := newCluster(t, 3, 3)
+				f.change(func(r *ring.Ring) { r.Policy.Default.Exact = exact })
 				next := first
 				f.setRefuse(func(_ *node, frame *wire.Frame) (code wire.Code, _ string) {
 					if frame.Op == wire.OpCommand {

@@ -198,16 +198,17 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 	return false, nil
 }
 
-// leavesOpen reports whether code is the failure of one try, which says nothing about earlier ones. Only a leader that
-// recognizes the retry of a command can answer for all its tries, and only if the retry has reached it.
+// leavesOpen reports whether code is the failure of one try, which says nothing about earlier ones. Only a leader's log can
+// answer for all tries of a command. The listed codes do not come from that log. Nor need it know a blind write, whose
+// earlier try may have run while its bucket had no leader.
 func (r *request) leavesOpen(code wire.Code) bool {
 	switch code {
 	case wire.Unavailable, wire.DiskFull, wire.Overload:
 		return true
-	case wire.Forbidden, wire.ClockAhead:
+	case wire.Forbidden, wire.ClockAhead, wire.WrongCluster, wire.NotMember, wire.NotLeader:
 		return r.op == wire.OpCommand
 	}
-	return r.op == wire.OpCommand && !r.once
+	return r.op == wire.OpCommand && r.safe
 }
 
 // attempt sends r to one node. A slow query is hedged if to is not nil. A node that is

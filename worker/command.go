@@ -58,6 +58,8 @@ func (t *try) send(ctx context.Context, c *work.Command) ([]byte, error) {
 		var receipt work.Receipt
 		err := t.w.client.post(ctx, &t.at, commandTimeout, t.service, "command", c, &receipt)
 		switch {
+		case blameOf(err) == onBody && inDoubt:
+			return nil, wire.Errorf(wire.Maybe, "the command %s may have run, and its repeat was refused: %v", c.Command, err)
 		case blameOf(err) == onBody:
 			return nil, wire.Errorf(wire.BadRequest, "the command %s has not run: %v", c.Command, err)
 		case err != nil:

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/internal/testkit/simworker"
@@ -234,6 +236,30 @@ func TestResultThatAProxyRefusesWaitsWithItsReason(t *testing.T) {
 		mended.Store(true)
 		s.wantDone(3*time.Second, keys)
 		s.wantCalls(1)
+	})
+}
+
+// The reply to a command is lost, and its repeat reaches a node that takes only smaller bodies.
+func TestRefusedRepeatOfACommandIsMaybe(t *testing.T) {
+	story(t, 1, job{}, func(s *shop) {
+		var commands atomic.Int64
+		route := func(r *http.Request, next http.RoundTripper) (*http.Response, error) {
+			if path.Base(r.URL.Path) != "command" {
+				return next.RoundTrip(r)
+			}
+			if commands.Add(1) > 1 {
+				return respond(r, 413, `{"type":"urn:ringcore:problem:too_large","code":"too_large"}`), nil
+			}
+			if response, err := next.RoundTrip(r); err == nil {
+				_ = response.Body.Close()
+			}
+			return nil, io.ErrUnexpectedEOF
+		}
+		simworker.StartBehind(s.Cluster, route, worker.Config{}, s.task.By(func(ctx context.Context, _ typed.Run, _ string) (string, error) {
+			_, err := note.FromTask(ctx, "a")
+			return fmt.Sprint("maybe: ", errors.Is(err, ringcore.ErrMaybe)), nil
+		}))
+		s.want(time.Minute, s.start("k", 1)[0], "note a", "ok maybe: true")
 	})
 }
 

@@ -21,7 +21,7 @@ func (o *operation) planExact(me int) {
 	k := len(o.slots)
 	switch need := o.call.Copies(k); {
 	case need > k:
-		o.finish(wire.QuorumNotMet, cluster.TooMany(o.quorumName(), need, k))
+		o.refuseQuorum(o.quorumName(), need, k)
 	case me >= 0 && !o.slots[me].CatchingUp:
 		o.tried = 1 << me
 		o.dispatch(&wire.Request{
@@ -125,7 +125,7 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	switch v := judge(code); {
 	case forwarded && better >= 0 && node == o.r.Self && !o.noHop() && o.slots[better].Node != o.from && o.r.Up(o.slots[better].Node):
 		o.askReplica(better)
-	case v == final && o.call.Flags&wire.CallDeliver != 0 && o.leavesOpen(code): // the first try may arrive yet
+	case v == final && o.mayRunOutsideLog() && o.leavesOpen(code):
 		o.finish(wire.Maybe, mayHaveRun(code, body))
 	case forwarded, v == final:
 		o.finish(code, body)
@@ -146,6 +146,10 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 		o.endRound()
 	}
 }
+
+// mayRunOutsideLog reports whether the leader's answer may leave an earlier try out. The first try of a delivery may arrive yet,
+// and that of a blind command may have run while its bucket had no leader.
+func (o *operation) mayRunOutsideLog() bool { return o.call.Flags&wire.CallDeliver != 0 || o.blind }
 
 // noteCause keeps why a try has failed. A timeout or an overload is added to the earlier cause, and does not replace it: the
 // earlier tries may just have left this one too little time. A repeated overload adds nothing.

@@ -155,7 +155,7 @@ func (o *operation) leavesOpen(code wire.Code) bool {
 	return o.ran && o.op == wire.OpCommand && code != wire.OK && code != wire.QuorumNotMet && code != wire.Maybe
 }
 
-// mayHaveRun returns the text of the Maybe that replaces such a failure.
+// mayHaveRun returns the text of the Maybe that stands for the failure of a retry; see leavesOpen.
 func mayHaveRun(code wire.Code, body []byte) []byte {
 	return message("the command may have run, and its retry has failed: %s: %s", code, body)
 }

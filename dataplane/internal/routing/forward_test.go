@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -213,6 +214,53 @@ func TestNodeWithoutTheServiceDoesNotDecideARetry(t *testing.T) {
 		for age, want := range map[time.Duration]wire.Code{0: wire.BadRequest, time.Second: wire.Unavailable} {
 			_, err := c.nodes["a"].router.Command(t.Context(), "another", wire.Call{Bucket: "b", Key: []byte("k"), Age: age})
 			wantCode(t, err, want, "no such service")
+		}
+	})
+}
+
+// Node a stores a write without a leader, and must run it again. Meanwhile the bucket has changed.
+func TestRerunUnderNewRulesLeavesOutcomeOpen(t *testing.T) {
+	for name, x := range map[string]struct {
+		exact bool
+		ring  *ring.Ring
+	}{
+		"its new leader refuses it":             {true, abc("a", "b", "c")},
+		"it has too few replicas":               {false, abc("a", "b")},
+		"it has a leader, and too few replicas": {true, abc("a", "b")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
+				c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
+				var exact atomic.Bool
+				c.info.Exact = func(string) bool { return exact.Load() }
+				c.nodes["b"].put(partitionOf("k"), "k", "0", 100, false)
+				c.gate([]ring.NodeID{"a"}, func(r *wire.Request) wire.Code {
+					if r.Exact {
+						return wire.Refused
+					}
+					exact.Store(x.exact)
+					c.learn(x.ring, "a")
+					return wire.OK
+				})
+				_, err := c.command("a", "put 1", want(3))
+				wantCode(t, err, wire.Maybe, "may have run")
+				if fact.TooFewReplicas.In(err) {
+					t.Errorf("HTTP and Redis would say that it has not run: %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestWriteThatAllClocksRefuseNamesThem(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
+		c.meddle = func(_, _ ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
+			return reply(wire.ClockAhead, 0, nil), nil, h.Op == wire.OpEffect
+		}
+		for _, at := range []ring.NodeID{"a", "x"} {
+			_, err := c.command(at, "put 1")
+			wantCode(t, err, wire.QuorumNotMet, "the clocks of the nodes differ")
 		}
 	})
 }

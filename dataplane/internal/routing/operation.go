@@ -103,7 +103,7 @@ func (o *operation) heard(node ring.NodeID, code wire.Code) {
 
 // finish answers the caller and ends the operation.
 func (o *operation) finish(code wire.Code, body []byte) {
-	if o.leavesOpen(code) && o.senderIsUnaware() {
+	if o.leavesOpen(code) && o.isForwarded() && o.ranUnknownToSender() { // the sender would believe that nothing has run
 		code, body = wire.Maybe, mayHaveRun(code, body)
 	}
 	o.r.load.give(&o.call, o.slowQuery)
@@ -116,11 +116,20 @@ func (o *operation) finish(code wire.Code, body []byte) {
 	o.reply(code, body)
 }
 
-// senderIsUnaware reports whether another node or a client does the routing, and has sent the command as its first try. It
-// learns only from the reply that this node has run it, and would take any other failure for a sign that nothing has run.
-func (o *operation) senderIsUnaware() bool { return o.isForwarded() && o.call.Age == 0 }
+// ranUnknownToSender reports whether the command may have run since it arrived here, and was not marked as a retry then.
+func (o *operation) ranUnknownToSender() bool { return o.ran && o.call.Age == 0 }
 
 func (o *operation) isForwarded() bool { return o.from != "" || o.noHop() }
+
+// refuseQuorum ends an operation that asks for more replicas than the partition has. Callers take the text of TooMany to mean
+// that nothing has run.
+func (o *operation) refuseQuorum(name string, need, slots int) {
+	if o.op == wire.OpCommand && o.ranUnknownToSender() {
+		o.finish(wire.Maybe, message("the command may have run, and its partition now has too few replicas for %s=%d", name, need))
+		return
+	}
+	o.finish(wire.QuorumNotMet, cluster.TooMany(name, need, slots))
+}
 
 // reply answers the caller, also of an operation that was not admitted.
 func (o *operation) reply(code wire.Code, body []byte) {
@@ -296,7 +305,7 @@ func (o *operation) expire() {
 	case o.lastCode == wire.QuorumNotMet:
 		o.finish(o.lastCode, text)
 	case o.lastCode == wire.ClockAhead && o.ran:
-		o.finish(wire.QuorumNotMet, append(text[:len(text):len(text)], "; the clocks of the nodes differ by over 500 ms: set them"...))
+		o.finish(wire.QuorumNotMet, adviseOnClocks(text))
 	case o.ran && o.op == wire.OpCommand:
 		o.finish(wire.Maybe, text)
 	case o.lastCode == wire.Deadline, o.full():

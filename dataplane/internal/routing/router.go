@@ -126,7 +126,7 @@ func (r *Router) do(o *operation) {
 	}
 	info, ok := r.Local.Service(o.service)
 	switch {
-	case !ok && o.call.Age > 0: // the sender would take BadRequest for the outcome of its earlier tries too
+	case !ok && o.call.Age > 0: // a retry, whose sender would take BadRequest to mean that no try has run
 		o.finish(wire.Unavailable, message("this node knows no such service"))
 		return
 	case !ok:

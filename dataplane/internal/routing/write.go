@@ -133,10 +133,10 @@ func (o *operation) newWrite(me int) *write {
 	}
 	switch {
 	case w.needPW > k:
-		o.finish(wire.QuorumNotMet, cluster.TooMany("pw", w.needPW, k))
+		o.refuseQuorum("pw", w.needPW, k)
 		return nil
 	case w.need > k:
-		o.finish(wire.QuorumNotMet, cluster.TooMany("w", w.need, k))
+		o.refuseQuorum("w", w.need, k)
 		return nil
 	}
 	for i := range k {

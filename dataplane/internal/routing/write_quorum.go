@@ -153,6 +153,8 @@ func (w *write) quorumFailed(d decision) {
 		w.written.Retract() // its future stamp would hide later writes
 	}
 	switch {
+	case d.clockAhead && w.o.blind && w.o.isForwarded(): // ClockAhead would tell the sender that nothing has run
+		w.o.finish(wire.QuorumNotMet, adviseOnClocks(d.why))
 	case d.clockAhead && w.o.blind:
 		w.o.ran = true
 		w.o.answered(w.r.Self, wire.ClockAhead, uint64(w.ring.Epoch), d.why)
@@ -162,6 +164,10 @@ func (w *write) quorumFailed(d decision) {
 	default:
 		w.o.finish(wire.QuorumNotMet, append(d.why, d.full...))
 	}
+}
+
+func adviseOnClocks(why []byte) []byte {
+	return message("%s; the clocks of the nodes differ by over 500 ms: set them", why)
 }
 
 // noticeWithin bounds the time it takes to detect that a node is back: a redial and two ticks of the transport.
