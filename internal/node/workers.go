@@ -14,7 +14,7 @@ import (
 
 func (c *core) openExchange() {
 	c.workers = exchange.New(exchange.Config{
-		Self: c.self.ID, Logger: c.n.log, Others: c.others, Up: c.live.MaybeUp, Stretch: c.stretch, Call: c.askAboutWorkers,
+		Self: c.self.ID, Logger: c.n.log, Others: c.others, Up: c.live.MaybeUp, Seen: c.live.Seen, Stretch: c.stretch, Call: c.askAboutWorkers,
 		Host:    func() exchange.Host { return c.vnodes() },
 		Now:     func() time.Time { return c.clocks.Now().Add(-c.n.env.Skips.Total()) }, // no function runs during a skip
 		Enabled: func() bool { return c.capability(work.Capability) > 0 },

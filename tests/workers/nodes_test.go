@@ -2,10 +2,12 @@ package workers
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
@@ -72,6 +74,36 @@ func TestLongTriesRunOnceWhateverHappensToTheNodes(t *testing.T) {
 				close(release)
 				s.wantDone(10*time.Second, keys)
 				s.wantCalls(8)
+			})
+		})
+	}
+}
+
+// The worker knows only n1. Through a broken link n2 goes on leading, since n3 reaches both. Through a one-way link it often does.
+func TestWorkerServesALeaderThatItsNodeCannotReach(t *testing.T) {
+	for name, cut := range map[string]func(s *shop, n1, n2 *node.Node){
+		"broken link":   func(s *shop, n1, n2 *node.Node) { s.Cut(n1, n2) },
+		"one way, to":   func(s *shop, n1, n2 *node.Node) { s.CutOneWay(n1, n2) },
+		"one way, from": func(s *shop, n1, n2 *node.Node) { s.CutOneWay(n2, n1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			story(t, 3, job{Timeout: time.Hour}, func(s *shop) {
+				n1, n2 := s.Node(0), s.Node(1)
+				release := make(chan none)
+				s.worker(worker.Config{Endpoints: []string{"http://" + n1.Info().HTTPAddr}, Slots: 64}, s.until(release))
+				keys := s.start("before", 24)
+				s.awaitRunning(24)
+
+				cut(s, n1, n2)
+				time.Sleep(work.LossTime + 5*time.Second)
+				keys = append(keys, s.start("during", 24)...)
+				isLedByN2 := func(key string) bool { return s.LeaderOf(service, "", key) == n2 }
+				if name == "broken link" && !slices.ContainsFunc(keys[24:], isLedByN2) {
+					s.t.Fatal("n2 leads none of the keys")
+				}
+				close(release)
+				s.wantDone(5*time.Second, keys)
+				s.wantCalls(48)
 			})
 		})
 	}

@@ -10,7 +10,8 @@
 //	worker ── command → any node ── router ──→ leader
 //
 // Nothing here is stored, and no node coordinates. Notices are hints: a wrong one costs an empty take, or a delay until
-// the next. What counts is the claim in the task's record, which names the only valid try: see handle.go.
+// the next. What counts is the claim in the task's record, which names the only valid try: see handle.go. If the link
+// between two nodes is broken, a third passes their requests on: see call.go.
 //
 // Two fast paths make short tries cheap. Reports may share a request: see shared.go. The answer to a last report may bring the
 // worker's next try: see sequel.go.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -13,9 +14,6 @@ import (
 	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
-
-// callTime is how long a member has to answer, apart from what the request waits for there.
-const callTime = time.Second
 
 // Kind identifies the tries that the same workers can run.
 type Kind struct {
@@ -61,7 +59,8 @@ type Config struct {
 	Enabled func() bool      // whether all members have work.Capability
 
 	Others  func() []ring.NodeID
-	Up      func(ring.NodeID) bool
+	Up      func(ring.NodeID) bool            // whether this node reaches the member
+	Seen    func(ring.NodeID) bool            // whether any node does, according to gossip
 	Stretch func(time.Duration) time.Duration // lengthens a timeout if round trips between members are long
 	// Call returns the result of Exchange.Serve on another node.
 	Call func(context.Context, ring.NodeID, *Request) (Reply, error)
@@ -77,6 +76,7 @@ type Exchange struct {
 	cancel     context.CancelFunc
 	goroutines system.Group
 	ticking    sync.Once
+	detours    atomic.Uint64 // counts them, so that the other members take turns
 
 	mu      sync.Mutex              // guards the rest, and the state of each StandIn
 	self    *member                 // this node's own entry of members
@@ -124,6 +124,7 @@ type Request struct {
 	Adopt  *Claim  `json:"adopt,omitempty"`
 
 	Reports *reports `json:"reports,omitempty"`
+	Detour  *detour  `json:"detour,omitempty"`
 }
 
 // Reply answers a Request.
@@ -150,21 +151,10 @@ func (x *Exchange) Serve(ctx context.Context, r *Request) (reply Reply, _ error)
 		reply.Ruled = x.serveReports(ctx, r.Reports)
 	case r.Adopt != nil:
 		x.cfg.Host().AdoptTry(*r.Adopt)
+	case r.Detour != nil:
+		return x.callDirectly(ctx, r.Detour.To, r.Detour.Request, r.Detour.Wait)
 	default:
 		return reply, wire.Errorf(wire.NotSupported, "this node does not know the request about workers")
 	}
 	return reply, nil
-}
-
-// call sends a request to a member, which may be this node. wait is how long the member may delay its reply.
-func (x *Exchange) call(ctx context.Context, node ring.NodeID, r *Request, wait time.Duration) (Reply, error) {
-	if node == x.cfg.Self {
-		return x.Serve(ctx, r)
-	}
-	if !x.cfg.Up(node) {
-		return Reply{}, wire.Errorf(wire.Unavailable, "the member cannot be reached")
-	}
-	ctx, cancel := context.WithTimeout(ctx, wait+x.cfg.Stretch(callTime))
-	defer cancel()
-	return x.cfg.Call(ctx, node, r)
 }
