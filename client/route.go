@@ -199,8 +199,8 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 }
 
 // leavesOpen reports whether code is the failure of one try, which says nothing about earlier ones. Only a leader's log can
-// answer for all tries of a command. The listed codes do not come from that log. Nor need it know a blind write, whose
-// earlier try may have run while its bucket had no leader.
+// answer for all tries of a command. The listed codes do not come from that log. The log may also lack the earlier try of a
+// blind write, which may have run while its bucket had no leader.
 func (r *request) leavesOpen(code wire.Code) bool {
 	switch code {
 	case wire.Unavailable, wire.DiskFull, wire.Overload:

@@ -125,7 +125,7 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	switch v := judge(code); {
 	case forwarded && better >= 0 && node == o.r.Self && !o.noHop() && o.slots[better].Node != o.from && o.r.Up(o.slots[better].Node):
 		o.askReplica(better)
-	case v == final && o.mayRunOutsideLog() && o.leavesOpen(code):
+	case v == final && o.logMayLackATry() && o.leavesOpen(code):
 		o.finish(wire.Maybe, mayHaveRun(code, body))
 	case forwarded, v == final:
 		o.finish(code, body)
@@ -147,9 +147,12 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	}
 }
 
-// mayRunOutsideLog reports whether the leader's answer may leave an earlier try out. The first try of a delivery may arrive yet,
-// and that of a blind command may have run while its bucket had no leader.
-func (o *operation) mayRunOutsideLog() bool { return o.call.Flags&wire.CallDeliver != 0 || o.blind }
+// logMayLackATry reports whether an earlier try may have an effect that the leader knew nothing of when it answered. The first
+// try of a delivery may arrive yet, and that of a blind command may have run while its bucket had no leader. For a blind
+// command that was forwarded, the sender applies this rule.
+func (o *operation) logMayLackATry() bool {
+	return o.call.Flags&wire.CallDeliver != 0 || o.blind && !o.isForwarded()
+}
 
 // noteCause keeps why a try has failed. A timeout or an overload is added to the earlier cause, and does not replace it: the
 // earlier tries may just have left this one too little time. A repeated overload adds nothing.

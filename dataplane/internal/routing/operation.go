@@ -103,7 +103,7 @@ func (o *operation) heard(node ring.NodeID, code wire.Code) {
 
 // finish answers the caller and ends the operation.
 func (o *operation) finish(code wire.Code, body []byte) {
-	if o.leavesOpen(code) && o.isForwarded() && o.ranUnknownToSender() { // the sender would believe that nothing has run
+	if o.leavesOpen(code) && o.isForwarded() && o.ranUnknownToCaller() { // the sender would believe that nothing has run
 		code, body = wire.Maybe, mayHaveRun(code, body)
 	}
 	o.r.load.give(&o.call, o.slowQuery)
@@ -116,15 +116,15 @@ func (o *operation) finish(code wire.Code, body []byte) {
 	o.reply(code, body)
 }
 
-// ranUnknownToSender reports whether the command may have run since it arrived here, and was not marked as a retry then.
-func (o *operation) ranUnknownToSender() bool { return o.ran && o.call.Age == 0 }
+// ranUnknownToCaller reports whether the command may have run since it arrived here, and had not arrived as a retry.
+func (o *operation) ranUnknownToCaller() bool { return o.ran && o.call.Age == 0 }
 
 func (o *operation) isForwarded() bool { return o.from != "" || o.noHop() }
 
 // refuseQuorum ends an operation that asks for more replicas than the partition has. Callers take the text of TooMany to mean
 // that nothing has run.
 func (o *operation) refuseQuorum(name string, need, slots int) {
-	if o.op == wire.OpCommand && o.ranUnknownToSender() {
+	if o.op == wire.OpCommand && o.ranUnknownToCaller() {
 		o.finish(wire.Maybe, message("the command may have run, and its partition now has too few replicas for %s=%d", name, need))
 		return
 	}

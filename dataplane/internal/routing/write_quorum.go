@@ -153,7 +153,7 @@ func (w *write) quorumFailed(d decision) {
 		w.written.Retract() // its future stamp would hide later writes
 	}
 	switch {
-	case d.clockAhead && w.o.blind && w.o.isForwarded(): // ClockAhead would tell the sender that nothing has run
+	case d.clockAhead && w.o.blind && w.o.isForwarded(): // finish would make a Maybe of ClockAhead, without the advice
 		w.o.finish(wire.QuorumNotMet, adviseOnClocks(d.why))
 	case d.clockAhead && w.o.blind:
 		w.o.ran = true
