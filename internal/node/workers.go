@@ -14,11 +14,17 @@ import (
 
 func (c *core) openExchange() {
 	c.workers = exchange.New(exchange.Config{
-		Self: c.self.ID, Logger: c.n.log, Others: c.others, Up: c.live.MaybeUp, Seen: c.live.Seen, Stretch: c.stretch, Call: c.askAboutWorkers,
+		Self: c.self.ID, Logger: c.n.log, Others: c.others, Up: c.live.MaybeUp, MayDetour: c.mayDetour, Stretch: c.stretch, Call: c.askAboutWorkers,
 		Host:    func() exchange.Host { return c.vnodes() },
 		Now:     func() time.Time { return c.clocks.Now().Add(-c.n.env.Skips.Total()) }, // no function runs during a skip
 		Enabled: func() bool { return c.capability(work.Capability) > 0 },
 	})
+}
+
+// mayDetour reports whether some node reaches the member, and all know detours. Release 9 could not send its notices back, so
+// it would take places and permits for tries that no worker fetches.
+func (c *core) mayDetour(member ring.NodeID) bool {
+	return c.live.Seen(member) && c.capability(work.TimeoutCapability) > 0
 }
 
 func (c *core) askAboutWorkers(ctx context.Context, member ring.NodeID, r *exchange.Request) (reply exchange.Reply, err error) {

@@ -16,10 +16,9 @@ var errUnreachable = wire.Errorf(wire.Unavailable, "the member cannot be reached
 
 // detour asks a member to pass a request on, around a broken link.
 //
-// A partition keeps its leader while that reaches a majority, so the link between it and a worker's node can stay broken for
-// good. The worker would not notice: it changes nodes only after a poll without tries, and other partitions may keep it busy.
-//
-// A node of release 9 refuses a detour. The call then fails, as it would have without one.
+// A partition keeps a leader that reaches a majority of its replicas. So that leader may be cut off from a worker's node for
+// as long as the link is broken. The worker would not notice: it changes nodes only after a poll without tries, and other
+// partitions may keep it busy.
 type detour struct {
 	To      ring.NodeID   `json:"to"`
 	Request *Request      `json:"request"`
@@ -28,17 +27,21 @@ type detour struct {
 
 // call sends a request to a member, which may be this node. wait is how long the member may delay its reply.
 //
-// It tries only one detour. After a failure the request may have been served, so whether to repeat it is up to the caller.
+// It sends the request only once, since it may have been served even if the call fails.
 func (x *Exchange) call(ctx context.Context, node ring.NodeID, r *Request, wait time.Duration) (Reply, error) {
-	if node == x.cfg.Self || x.cfg.Up(node) || !x.cfg.Seen(node) {
+	if node == x.cfg.Self || x.cfg.Up(node) || !x.cfg.MayDetour(node) {
 		return x.callDirectly(ctx, node, r, wait)
 	}
 	reached := slices.DeleteFunc(x.cfg.Others(), func(other ring.NodeID) bool { return !x.cfg.Up(other) })
 	if len(reached) == 0 {
 		return Reply{}, errUnreachable
 	}
-	through := reached[x.detours.Add(1)%uint64(len(reached))]
-	return x.callDirectly(ctx, through, &Request{Detour: &detour{To: node, Request: r, Wait: wait}}, wait)
+	choice := x.through.Load()
+	reply, err := x.callDirectly(ctx, reached[choice%uint64(len(reached))], &Request{Detour: &detour{To: node, Request: r, Wait: wait}}, wait)
+	if err != nil {
+		x.through.CompareAndSwap(choice, choice+1)
+	}
+	return reply, err
 }
 
 // callDirectly is call without a detour.

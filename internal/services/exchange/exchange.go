@@ -59,9 +59,10 @@ type Config struct {
 	Enabled func() bool      // whether all members have work.Capability
 
 	Others  func() []ring.NodeID
-	Up      func(ring.NodeID) bool            // whether this node reaches the member
-	Seen    func(ring.NodeID) bool            // whether any node does, according to gossip
+	Up      func(ring.NodeID) bool
 	Stretch func(time.Duration) time.Duration // lengthens a timeout if round trips between members are long
+	// MayDetour reports whether to call a member that is not Up through another one.
+	MayDetour func(ring.NodeID) bool
 	// Call returns the result of Exchange.Serve on another node.
 	Call func(context.Context, ring.NodeID, *Request) (Reply, error)
 }
@@ -76,7 +77,7 @@ type Exchange struct {
 	cancel     context.CancelFunc
 	goroutines system.Group
 	ticking    sync.Once
-	detours    atomic.Uint64 // counts them, so that the other members take turns
+	through    atomic.Uint64 // selects the member that detours go through; a failed detour moves it on
 
 	mu      sync.Mutex              // guards the rest, and the state of each StandIn
 	self    *member                 // this node's own entry of members

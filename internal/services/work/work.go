@@ -22,7 +22,8 @@ import (
 // Capability says that all members hand tries to workers, read the queue of a task, and know the role worker.
 const Capability = "task-workers"
 
-// TimeoutCapability says that all members obey the WorkerTimeout in a claim, and take the success of a try that was given up.
+// TimeoutCapability says that all members obey the WorkerTimeout in a claim, take the success of a try that was given up, and
+// pass requests about workers around a broken link.
 const TimeoutCapability = "worker-timeout"
 
 // ErrNoCapability refuses what needs Capability.
