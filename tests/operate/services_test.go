@@ -316,3 +316,35 @@ func TestParkedCallsAreRetriedAndDropped(t *testing.T) {
 		wantAnswer(t, c, "GET /v1/parked/bank", "", 200, `{"calls":[],"total":0,"complete":true}`)
 	}, withBank)
 }
+
+// n2 goes on leading, and the replicas on n1 cannot catch up with it. They are as good as any others for a quorum.
+func TestListingDoesNotWaitForALeaderBehindABrokenLink(t *testing.T) {
+	const keys = 50
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{bank}}, func(t *testing.T, c *testcluster.Cluster) {
+		for i := range keys {
+			_, err := deposit.Do(t.Context(), c.Node(0), fmt.Sprint(i), amount{1})
+			c.Must(err)
+		}
+		c.AwaitIdle()
+		c.Cut(c.Node(0), c.Node(1))
+		time.Sleep(5 * time.Second) // until both ends have noticed
+		for i := range keys {
+			_, err := deposit.Do(t.Context(), c.Node(2), fmt.Sprint(i), amount{1})
+			c.Must(err)
+		}
+		for i, n := range c.Nodes() {
+			status, err := n.Admin().Status(t.Context())
+			c.Must(err)
+			if isAnEnd := i < 2; status.Healthy == isAnEnd {
+				t.Errorf("%s says %s: %q", n.Name(), status.Level, status.Reasons)
+			}
+			began := time.Now()
+			items, listErr := atLeast.All(t.Context(), n, amount{2})
+			sum, sumErr := total.Do(t.Context(), n, amount{})
+			c.Must(errors.Join(listErr, sumErr))
+			if took := time.Since(began); len(items) != keys || sum != 2*keys || took > 2*time.Second {
+				t.Errorf("%s has listed %d keys with a sum of %d in %v", n.Name(), len(items), sum, took)
+			}
+		}
+	})
+}

@@ -102,7 +102,7 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 	}
 	current := false
 	if svc.Plain && !c.Fold && exact.UsesLog(m.env, svc) {
-		caughtUp := m.groups.CatchUp(ctx, svc, p) == nil
+		caughtUp := m.groups.TryCatchUp(ctx, svc, p) == nil
 		verdict := v.Decide(admission.ExactCover)
 		if verdict.Code == wire.Moved {
 			return &wire.Error{Code: wire.Moved, Epoch: m.env.Epoch()}

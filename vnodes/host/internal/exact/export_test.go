@@ -61,7 +61,7 @@ func Ticks(slots *slot.Table) int64 { return slots.Logs.(*Groups).counts.ticks.L
 func OpenBarrier(ctx context.Context, slots *slot.Table, svc *service.Service, p ring.Partition) (func() error, error) {
 	g, err := slots.Logs.(*Groups).openGroup(ctx, svc, p)
 	return func() error {
-		_, err := g.barrier(ctx)
+		_, err := g.barrier(ctx, keepAsking)
 		return err
 	}, err
 }

@@ -204,8 +204,17 @@ func (g *group) canSpareOne() bool {
 	return up > ring.Majority(g.core.Config().Voters())
 }
 
+// ifUnreached says what to do when the partition has a leader that this node does not reach. That may end in a moment, when
+// the leader has just died or restarted. But behind a broken link it lasts, since the other replicas keep their leader.
+type ifUnreached bool
+
+const (
+	keepAsking ifUnreached = false
+	giveUp     ifUnreached = true
+)
+
 // barrier finds the partition's leader under this node's current ring, and gets a barrier from it.
-func (g *group) barrier(ctx context.Context) (barrier, error) {
+func (g *group) barrier(ctx context.Context, unreached ifUnreached) (barrier, error) {
 	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
 	defer cancel()
 	for try, wait := 0, (system.Backoff{First: 2 * time.Millisecond, Limit: 100 * time.Millisecond}); ; try++ {
@@ -223,6 +232,9 @@ func (g *group) barrier(ctx context.Context) (barrier, error) {
 			next := members[try%len(members)].Node
 			if e := env.AsError(err); e.Code == wire.NotLeader && e.Message != "" {
 				next = ring.NodeID(e.Message)
+				if unreached == giveUp && !g.Config.Up(next) {
+					return b, wire.Errorf(wire.Unavailable, "this node does not reach the leader of partition %d of service %s", p, g.v.Service.Name)
+				}
 			}
 			if next != g.Node && g.Config.Up(next) {
 				b, err = g.askBarrier(ctx, next, gen, barrierAsk{})
@@ -246,11 +258,20 @@ func (gs *Groups) hasMajority(members []ring.Replica) bool {
 // CatchUp waits until p has a working leader under this node's current ring, and this node's replica has applied all
 // that was committed before the call.
 func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Partition) error {
+	return gs.catchUp(ctx, svc, p, keepAsking)
+}
+
+// TryCatchUp is CatchUp for a caller that can do without it. It does not wait for a leader that only other nodes reach.
+func (gs *Groups) TryCatchUp(ctx context.Context, svc *service.Service, p ring.Partition) error {
+	return gs.catchUp(ctx, svc, p, giveUp)
+}
+
+func (gs *Groups) catchUp(ctx context.Context, svc *service.Service, p ring.Partition, unreached ifUnreached) error {
 	g, err := gs.openGroup(ctx, svc, p)
 	if err != nil {
 		return err
 	}
-	b, err := g.barrier(ctx)
+	b, err := g.barrier(ctx, unreached)
 	if err != nil {
 		return err
 	}
@@ -274,7 +295,7 @@ func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Part
 		if !system.Sleep(ctx, unheardPause) {
 			return ctx.Err()
 		}
-		_, _ = g.barrier(ctx) // the next round tries again
+		_, _ = g.barrier(ctx, unreached) // the next round tries again
 	}
 }
 

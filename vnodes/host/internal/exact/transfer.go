@@ -72,7 +72,7 @@ const servicesAtOnce = 16
 func barriers(ctx context.Context, groups []*group) ([]consensus.Mark, error) {
 	marks := make([]consensus.Mark, len(groups))
 	err := parallel.For(ctx, len(groups), servicesAtOnce, func(ctx context.Context, i int) error {
-		b, err := groups[i].barrier(ctx)
+		b, err := groups[i].barrier(ctx, keepAsking)
 		marks[i] = b.Mark
 		return err
 	})
