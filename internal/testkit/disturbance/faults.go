@@ -105,27 +105,13 @@ var otherFaults = []Row{
 	{Name: "long power failure", Kind: Crashes, Hits: AnyNode, Reach: Fails, Ends: One, Lasts: 3 * time.Minute, begin: func(s *scene) {
 		s.c.Kill(s.victim)
 	}},
-	{Name: "brief isolation of a worker", Kind: BadLinks, Hits: Worker, Lasts: briefIsolation, begin: isolateBriefly},
+	{Name: "brief isolation of a worker", Kind: BadLinks, Hits: Worker, Lasts: briefIsolation, begin: func(s *scene) {
+		s.worker.IsolateFor(briefIsolation)
+	}},
 }
 
-// briefIsolation is short enough for a worker's tries to go on.
+// briefIsolation is short enough for a worker's tries to go on. That fault ends by itself, since a later row may delay Heal.
 const briefIsolation = 8 * time.Second
-
-// isolateBriefly is a fault that ends by itself, however long later rows delay Heal. It then restores the worker's earlier
-// links, unless Heal or another row has replaced its own.
-func isolateBriefly(s *scene) {
-	own := sim.Link{Broken: true, Firewall: true} // no other row sets both
-	member := s.c.Machine(s.Members()[0])
-	current := func() sim.Link { return s.c.World().Link(s.worker.Machine(), member) }
-	earlier := current()
-	s.worker.SetLinks(own)
-	end := time.AfterFunc(briefIsolation, func() {
-		if current() == own {
-			s.worker.SetLinks(earlier)
-		}
-	})
-	s.t.Cleanup(func() { end.Stop() })
-}
 
 func badLinks(name string, reach Reach, begin func(*scene)) Row {
 	return Row{Name: name, Kind: BadLinks, Hits: AnyNode, Reach: reach, Splits: true, begin: begin}

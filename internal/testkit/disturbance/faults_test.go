@@ -44,11 +44,10 @@ func TestBriefIsolationEndsOnlyItself(t *testing.T) {
 			<-ctx.Done()
 			return nil
 		}})
-		stage := &Stage{t: t, c: c, members: c.Nodes()}
 		isIsolated := func() bool { return c.World().Link(w.Machine(), c.Machine(c.Node(0))).Broken }
 		for rows, want := range map[[2]string]bool{{brief, brief}: false, {brief, lasting}: true, {lasting, brief}: true} {
 			for _, name := range rows {
-				Named(name).begin(&scene{Stage: stage, worker: w})
+				InjectAt(c, nil, Named(name), Victim{Worker: w})
 			}
 			time.Sleep(briefIsolation - time.Second)
 			if !isIsolated() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -179,6 +180,24 @@ func (w *Worker) end(endProcess func() (cleanUp func())) {
 
 // Isolate disconnects the worker from all nodes, until Heal.
 func (w *Worker) Isolate() { w.SetLinks(sim.Link{Broken: true}) }
+
+// IsolateFor is Isolate for a time, which it does not wait for. The worker then gets its earlier links back, unless Heal or
+// SetLinks has changed them meanwhile.
+func (w *Worker) IsolateFor(d time.Duration) {
+	c := w.c
+	c.mu.Lock()
+	sample := c.hosts[slices.Min(slices.Collect(maps.Keys(c.hosts)))].machine
+	c.mu.Unlock()
+	earlier := c.world.Link(w.machine, sample)
+	own := sim.Link{Broken: true, Firewall: true} // no other fault sets both
+	w.SetLinks(own)
+	end := time.AfterFunc(d, func() {
+		if c.world.Link(w.machine, sample) == own {
+			w.SetLinks(earlier)
+		}
+	})
+	c.t.Cleanup(func() { end.Stop() })
+}
 
 // SetLinks changes the links between the worker and all nodes, also those that are down.
 func (w *Worker) SetLinks(l sim.Link) {
