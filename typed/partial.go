@@ -63,6 +63,8 @@ func (r *request) aggregateRanges(tx *ringcore.Tx, emit func(ringcore.Item) erro
 	switch {
 	case err != nil:
 		return emit(failedRange(err))
+	case !tx.Exact() && acc.ofMaps: // only another replica can help: see aggregateRecords
+		return errBehind
 	case !tx.Exact():
 		return emit(failedRange(errInexact))
 	}

@@ -111,6 +111,22 @@ func (s story) wantListed(completed, failed, running int) {
 	}
 }
 
+// The replicas on n1 lack the runs of the partitions that n2 leads.
+func TestConsoleCountsRunsBesideABrokenLink(t *testing.T) {
+	const runs = 20
+	tell(t, 3, actsByKey, func(t *testing.T, s story) {
+		s.start("first", 0)
+		s.Cut(s.Node(0), s.Node(1))
+		time.Sleep(5 * time.Second) // until both ends have noticed
+		for i := range runs {
+			must(t, flow.Start(t.Context(), s.Node(2), fmt.Sprint("waits-", i), 0))
+		}
+		if got := s.page(search{Limit: 1}).Counts["running"]; got != runs {
+			t.Errorf("%d runs are counted", got)
+		}
+	})
+}
+
 // Each record that is read allocates, on any of the ways from the query to the store.
 func TestListingCostsNoMoreWithMoreCompletedRuns(t *testing.T) {
 	tell(t, 1, actsByKey, func(t *testing.T, s story) {

@@ -312,6 +312,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Up:            c.live.MaybeUp,
 		Mutual:        c.live.Mutual,
 		OneWay:        c.live.IsOneWay,
+		DownFor:       c.live.DownFor,
 		UpChanged:     c.live.Changed,
 		Logger:        c.n.log,
 		AcceptLoss:    c.n.cfg.AcceptLoss,

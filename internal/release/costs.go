@@ -20,7 +20,7 @@ var costs = map[string]string{
 	"service-watermarks=1": "no service's tombstones are collected while one service is lacking",
 	"task-limits=2":        "limits work as in release 9: a cut of 10 s cancels a limited try on a worker, and several faults at once can exceed a limit",
 	"task-workers=1":       "workers are refused, so remote tasks wait, and a task with a Queue cannot be started",
-	"worker-timeout=1":     "a silent worker's try is given up after 30 s despite a WorkerTimeout, and its late success is dropped",
+	"worker-timeout=1":     "a silent worker's try is given up after 30 s despite a WorkerTimeout, its late success is dropped, and a broken link between nodes can stall workers",
 	"workflow-timeout=1":   "a workflow with a Timeout cannot start runs",
 
 	"workflow-executions=1": "requests, Begin and Only fail, a replaced run leaves nothing, and a cancel interrupts one wait despite StopOnCancel",

@@ -348,3 +348,23 @@ func TestListingDoesNotWaitForALeaderBehindABrokenLink(t *testing.T) {
 		}
 	})
 }
+
+// Such a listing reads one replica. Indexes, rollback-check and operators act on it.
+func TestPendingCallsAreAllListedBesideABrokenLink(t *testing.T) {
+	const keys = 50
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{bank}}, func(t *testing.T, c *testcluster.Cluster) {
+		c.Cut(c.Node(0), c.Node(1))
+		time.Sleep(5 * time.Second) // until both ends have noticed
+		for i := range keys {
+			_, err := plan.Do(t.Context(), c.Node(2), fmt.Sprint(i), amount{1})
+			c.Must(err)
+		}
+		for _, n := range c.Nodes() {
+			var pending admin.DeferredView
+			c.Must(c.TrySend(t.Context(), n, http.MethodGet, "/v1/pending/bank", nil, &pending))
+			if pending.Total != keys || !pending.Complete {
+				t.Errorf("%s lists %d timers, and complete is %v", n.Name(), pending.Total, pending.Complete)
+			}
+		}
+	})
+}

@@ -35,6 +35,7 @@ type Liveness struct {
 type evidence struct {
 	alive   bool // according to the latest gossip
 	request lastRequest
+	changed time.Time // when the node last went up or down, or was first heard of
 	oneWay
 }
 
@@ -79,6 +80,17 @@ func (l *Liveness) Seen(node ring.NodeID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return node == l.self || l.nodes[node].alive
+}
+
+// DownFor returns for how long node has not been up; 0 if it is, or was never heard of.
+func (l *Liveness) DownFor(node ring.NodeID) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.nodes[node]
+	if e.up() || e.changed.IsZero() {
+		return 0
+	}
+	return time.Since(e.changed)
 }
 
 // Down lists the nodes that were heard of and are not up, in no order.
@@ -156,8 +168,12 @@ func (l *Liveness) update(node ring.NodeID, note func(*evidence)) {
 		e.first = time.Time{}
 		e.last = time.Time{}
 	}
+	isNews := e.up() != was || !heard
+	if isNews {
+		e.changed = time.Now()
+	}
 	l.nodes[node] = e
-	if e.up() == was && heard {
+	if !isNews {
 		return
 	}
 	up := maps.Clone(*l.up.Load())

@@ -57,6 +57,8 @@ type Config struct {
 	Cork         storage.Cork           // batches the writing of replies; optional
 	Actor        func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
 
+	DownFor func(ring.NodeID) time.Duration // for how long the node has not been Up; always 0 if nil
+
 	Handlers *contain.Pool      // runs the services' code; the Manager has one of its own if nil
 	Tries    *tries.Table       // the tries of tasks, which outlast a resize; likewise
 	Permits  *permits.Broker    // the limits of tasks; likewise
@@ -155,6 +157,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OneWay == nil {
 		c.OneWay = func(ring.NodeID) bool { return false }
+	}
+	if c.DownFor == nil {
+		c.DownFor = func(ring.NodeID) time.Duration { return 0 }
 	}
 	if c.LeaderOrder == nil {
 		c.LeaderOrder = func() *leaders.Order { return nil }

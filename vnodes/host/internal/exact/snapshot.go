@@ -204,9 +204,12 @@ func (g *group) canSpareOne() bool {
 	return up > ring.Majority(g.core.Config().Voters())
 }
 
-// ifUnreached says what to do when the partition has a leader that this node does not reach. That may end in a moment, when
-// the leader has just died or restarted. But behind a broken link it lasts, since the other replicas keep their leader.
+// ifUnreached says what to do when the partition has a leader that this node has not reached for lastingCut. Behind a broken
+// link that does not end by itself, since the other replicas keep their leader.
 type ifUnreached bool
+
+// lastingCut outlasts the moments in which replicas disagree about a leader that has just died or restarted.
+const lastingCut = 3 * time.Second
 
 const (
 	keepAsking ifUnreached = false
@@ -232,7 +235,7 @@ func (g *group) barrier(ctx context.Context, unreached ifUnreached) (barrier, er
 			next := members[try%len(members)].Node
 			if e := env.AsError(err); e.Code == wire.NotLeader && e.Message != "" {
 				next = ring.NodeID(e.Message)
-				if unreached == giveUp && !g.Config.Up(next) {
+				if unreached == giveUp && g.Config.DownFor(next) >= lastingCut {
 					return b, wire.Errorf(wire.Unavailable, "this node does not reach the leader of partition %d of service %s", p, g.v.Service.Name)
 				}
 			}
@@ -261,7 +264,7 @@ func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Part
 	return gs.catchUp(ctx, svc, p, keepAsking)
 }
 
-// TryCatchUp is CatchUp for a caller that can do without it. It does not wait for a leader that only other nodes reach.
+// TryCatchUp is CatchUp for a caller that can do without it. It does not wait for a leader behind a broken link.
 func (gs *Groups) TryCatchUp(ctx context.Context, svc *service.Service, p ring.Partition) error {
 	return gs.catchUp(ctx, svc, p, giveUp)
 }

@@ -69,8 +69,7 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 	if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
 		err = verdict.Err()
 	} else if calls.IsListing(c.Body) {
-		tx.user()
-		err = tx.calls().List(tx.Ascend, c.Body, c.After, emit)
+		err = tx.listCalls(c, emit)
 	} else {
 		coverer := v.Service.Proto
 		if c.For == "" {
@@ -87,6 +86,15 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 		return env.AsError(tx.err())
 	}
 	return v.EndCover(c, err)
+}
+
+// listCalls answers a listing of deferred calls. That reads only one replica, so one that may lack writes leaves it to another.
+func (t *coverTx) listCalls(c *wire.CoverCall, emit func(*wire.Item) error) error {
+	if c.For == "" && !t.Exact() {
+		return wire.Errorf(wire.Unavailable, "this replica cannot catch up with a leader, and may lack deferred calls")
+	}
+	t.user()
+	return t.calls().List(t.Ascend, c.Body, c.After, emit)
 }
 
 // EndCover returns the outcome of a coverage call whose reading has ended with err.
