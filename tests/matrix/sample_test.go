@@ -24,6 +24,7 @@ var sample = []string{
 	"3 nodes, 1 replicas: resize",
 	"4 nodes, 3 replicas, in memory: leave@leader",
 	"3 nodes, 3 replicas: drain@leader + hung disk@follower",
+	"keys, 3 nodes, 2 replicas: recover@voter & force-replace@voter",
 	"limits, 5 nodes, 3 replicas: drain@1 + restart@2 & brief crash@3",
 }
 

@@ -44,14 +44,14 @@ var changes = []Row{
 		s.endPause(successor)
 	}},
 	{
-		Name: "force-remove", Kind: Changes, Hits: AnyNode, Reach: Fails, Erases: One, Needs: SpareNode,
+		Name: "force-remove", Kind: Changes, Hits: AnyNode, Reach: Fails, Erases: One, LosesVoter: true, Needs: SpareNode,
 		Routes: []string{"POST /v1/cluster/force-remove"}, begin: func(s *scene) {
 			s.loseVictim()
 			s.change(admin.ChangeRequest{Kind: "force-remove", Node: s.victim.Name(), Stopped: new(true)})
 		},
 	},
 	{
-		Name: "force-replace", Kind: Changes, Hits: AnyNode, Reach: Fails, Erases: One, Needs: ThreeNodes,
+		Name: "force-replace", Kind: Changes, Hits: AnyNode, Reach: Fails, Erases: One, LosesVoter: true, Needs: ThreeNodes,
 		Routes: []string{"POST /v1/cluster/force-replace"}, begin: func(s *scene) {
 			s.loseVictim()
 			successor := s.stageJoin()

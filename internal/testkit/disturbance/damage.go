@@ -32,16 +32,20 @@ var damage = []Row{
 	{Name: "missing records", Kind: Damage, Hits: AnyNode, Reach: Fails, Erases: One, Needs: Disk, begin: func(s *scene) {
 		s.whileDown(func() { s.remove(s.folder(s.victim, "vnodes*")) })
 	}},
-	{Name: "missing raft folder", Kind: Damage, Hits: AnyNode, Reach: Fails, Ends: One, Needs: Disk | ThreeNodes, begin: func(s *scene) {
-		s.whileDown(func() { s.remove(s.folder(s.victim, "raft*")) })
-	}},
-	{Name: "swapped volume", Kind: Damage, Hits: AnyNode, Reach: Fails, Erases: One, Needs: Disk | ThreeNodes, Lasts: 20 * time.Second, begin: swapVolume},
-	{Name: "wipe", Kind: Damage, Hits: AnyNode, Reach: Fails, Erases: One, Needs: ThreeNodes, begin: wipe},
+	{
+		Name: "missing raft folder", Kind: Damage, Hits: AnyNode, Reach: Fails, Ends: One, LosesVoter: true, Needs: Disk | ThreeNodes,
+		begin: loseRaftFolder,
+	},
+	{
+		Name: "swapped volume", Kind: Damage, Hits: AnyNode, Reach: Fails, Erases: One, LosesVoter: true, Needs: Disk | ThreeNodes,
+		Lasts: 20 * time.Second, begin: swapVolume,
+	},
+	{Name: "wipe", Kind: Damage, Hits: AnyNode, Reach: Fails, Erases: One, LosesVoter: true, Needs: ThreeNodes, begin: wipe},
 	{
 		Name: "accepted loss", Kind: Damage, Hits: AnyNode, Reach: Disrupts, Needs: Disk | ThreeReplicas | Calm,
 		Routes: []string{"POST /v1/cluster/accept-loss"}, begin: acceptLoss,
 	},
-	{Name: "recover", Kind: Damage, Hits: AnyNode, Reach: Disrupts, Needs: Disk | Calm, begin: recoverRaft},
+	{Name: "recover", Kind: Damage, Hits: AnyNode, Reach: Disrupts, LosesVoter: true, Needs: Disk | Calm, begin: recoverRaft},
 }
 
 // whileDown stops or kills the victim, harms its files, and starts it again.
@@ -56,13 +60,30 @@ func (s *scene) whileDown(harm func()) {
 	_, _ = s.c.TryRestart(s.victim) // it may fail on another fault; Heal tries again
 }
 
-// folder returns the newest folder of a node's cluster whose name matches. It may not exist.
-func (s *scene) folder(n *node.Node, pattern string) string {
+// folders returns those of a node's cluster whose names match, with the newest last.
+func (s *scene) folders(n *node.Node, pattern string) []string {
 	folders, _ := filepath.Glob(filepath.Join(s.c.Dir(n), "clusters", "*", pattern)) // the patterns are constants
+	return folders
+}
+
+// folder returns the newest of folders, which must exist.
+func (s *scene) folder(n *node.Node, pattern string) string {
+	folders := s.folders(n, pattern)
 	if len(folders) == 0 {
 		s.t.Fatalf("%s has no folder %s", n.Name(), pattern)
 	}
 	return folders[len(folders)-1]
+}
+
+// hasRaftFolder is false from the loss of that folder until raft's leader gives the node a new log.
+func (s *scene) hasRaftFolder(n *node.Node) bool { return len(s.folders(n, "raft*")) > 0 }
+
+func loseRaftFolder(s *scene) {
+	s.whileDown(func() {
+		if s.hasRaftFolder(s.victim) {
+			s.remove(s.folder(s.victim, "raft*"))
+		}
+	})
 }
 
 func (s *scene) filesIn(folder string) (files []string) {
@@ -102,9 +123,12 @@ func FlipBit(r *rand.Rand, path string) (at int, _ error) {
 
 // swapVolume runs a node on an empty folder for a while, as if a volume had not been mounted. Then the volume returns.
 func swapVolume(s *scene) {
-	pattern := testcluster.Pick(s.rand, []string{"vnodes*", "vnodes*", "raft*"})
+	pattern := "vnodes*"
 	volume := filepath.Join(testenv.MemoryDir(s.t), "volume")
 	s.whileDown(func() {
+		if s.hasRaftFolder(s.victim) && s.rand.IntN(3) == 0 {
+			pattern = "raft*"
+		}
 		mountPoint := s.folder(s.victim, pattern)
 		s.c.Logf("unmount %s", mountPoint)
 		s.c.Must(os.Rename(mountPoint, volume))
@@ -169,7 +193,6 @@ func recoverRaft(s *scene) {
 		s.c.Stop(n)
 		s.remove(s.folder(n, "raft*"))
 	}
-	_, err := node.Recover(s.t.Context(), node.Env{Network: s.c.Network()}, s.c.Dir(s.victim), true, false)
-	s.c.Must(err)
+	s.c.Must(s.recoverAt(s.victim))
 	s.c.Recover(s.Members()...)
 }

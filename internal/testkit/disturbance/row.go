@@ -25,7 +25,9 @@ type Row struct {
 	Ends Extent
 	// Erases is how many copies of an acknowledged write it destroys on the disks.
 	Erases Extent
-	Needs  Needs
+	// LosesVoter is set if it can destroy a voter's raft log. Until raft has replaced that, another such loss costs the majority.
+	LosesVoter bool
+	Needs      Needs
 	// Lasts is how long it must stay to show its effect; see Duration.
 	Lasts time.Duration
 	// Routes are those of the HTTP API through which it changes something, as the OpenAPI document names them.

@@ -226,6 +226,9 @@ func (st *Stage) EndFaults() {
 func (st *Stage) Heal() error {
 	st.t.Helper()
 	st.EndFaults()
+	if err := st.recoverLostMajority(); err != nil {
+		return err
+	}
 	if err := st.finishScenes(); err != nil {
 		return err
 	}
