@@ -60,13 +60,13 @@ func (s *scene) whileDown(harm func()) {
 	_, _ = s.c.TryRestart(s.victim) // it may fail on another fault; Heal tries again
 }
 
-// folders returns those of a node's cluster whose names match, with the newest last.
+// folders returns those of a node's cluster whose names match, sorted by name. A later ring or generation adds a suffix.
 func (s *scene) folders(n *node.Node, pattern string) []string {
 	folders, _ := filepath.Glob(filepath.Join(s.c.Dir(n), "clusters", "*", pattern)) // the patterns are constants
 	return folders
 }
 
-// folder returns the newest of folders, which must exist.
+// folder returns the last of folders, which must exist.
 func (s *scene) folder(n *node.Node, pattern string) string {
 	folders := s.folders(n, pattern)
 	if len(folders) == 0 {

@@ -1,37 +1,35 @@
 package disturbance
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
+// voterRepairTime is how long raft may take to have all its voters again, after a row with LosesVoter has taken its steps.
+const voterRepairTime = 10 * time.Second
+
 // recoverLostMajority follows the playbook "The raft majority is lost", if the rows may have caused that and no leader appears.
-//
-// It takes two rows with LosesVoter, of which the second comes before raft has replaced what the first has lost. After
-// fewer, the cluster must find a leader by itself. It must also while most voters have their log, and the recovery is then refused.
+// In all other cases the cluster must find a leader by itself.
 func (st *Stage) recoverLostMajority() error {
-	losses := 0
-	for _, s := range st.scenes {
-		if s.row.LosesVoter {
-			losses++
-		}
-	}
-	if losses < 2 || testcluster.TryWithin(st.t, st.c.Patience(), "raft has a leader", st.checkLeader) == nil {
+	if !st.mayLackMajority || testcluster.TryWithin(st.t, st.c.Patience(), "raft has a leader", st.checkLeader) == nil {
 		return nil
 	}
-	survivor := slices.MaxFunc(st.Serving(), func(a, b *node.Node) int {
-		return cmp.Compare(a.Parts().Meta.State().Epoch, b.Parts().Meta.State().Epoch)
-	})
-	st.c.Stop(survivor)
-	if err := st.recoverAt(survivor); err != nil {
+	survivor, err := st.chooseSurvivor()
+	if err != nil {
+		return fmt.Errorf("raft has no leader: %w", err)
+	}
+	if err := st.c.TryStop(survivor); err != nil {
+		return err
+	}
+	if err := st.recoverAt(survivor); err != nil { // it is refused if most voters have their log
 		return fmt.Errorf("raft has no leader, and the recovery at %s fails: %w", survivor.Name(), err)
 	}
-	_, err := st.c.TryRestart(survivor)
+	_, err = st.c.TryRestart(survivor)
 	return err
 }
 
@@ -42,6 +40,27 @@ func (st *Stage) checkLeader() error {
 		}
 	}
 	return errors.New("no member reaches one")
+}
+
+// chooseSurvivor returns the member with the highest epoch. A fork is an error, because a recovery would hide it.
+func (st *Stage) chooseSurvivor() (survivor *node.Node, _ error) {
+	var highest ring.Epoch
+	for _, n := range st.Serving() {
+		parts := n.Parts()
+		if parts == nil {
+			continue
+		}
+		if fork := parts.Meta.Fork(); fork != "" {
+			return nil, fmt.Errorf("%s says that the metadata has two histories: %s", n.Name(), fork)
+		}
+		if epoch := parts.Meta.State().Epoch; epoch > highest {
+			survivor, highest = n, epoch
+		}
+	}
+	if survivor == nil {
+		return nil, errNoNode
+	}
+	return survivor, nil
 }
 
 // recoverAt is ringcore recover --yes for a stopped node.

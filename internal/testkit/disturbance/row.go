@@ -25,7 +25,7 @@ type Row struct {
 	Ends Extent
 	// Erases is how many copies of an acknowledged write it destroys on the disks.
 	Erases Extent
-	// LosesVoter is set if it can destroy a voter's raft log. Until raft has replaced that, another such loss costs the majority.
+	// LosesVoter is set if it can destroy a voter's raft log. Until raft has replaced that, another such loss can cost the majority.
 	LosesVoter bool
 	Needs      Needs
 	// Lasts is how long it must stay to show its effect; see Duration.

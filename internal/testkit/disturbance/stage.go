@@ -50,6 +50,9 @@ type Stage struct {
 	newest   *metadata.State // see state
 	serial   int             // for names that no earlier row has used
 
+	voterLost       time.Time // when the last row with LosesVoter had taken its steps
+	mayLackMajority bool      // since the last Heal, such a row has begun within voterRepairTime of another
+
 	mu      sync.Mutex
 	members []*node.Node // those that must run when there is no fault
 }
@@ -188,7 +191,13 @@ func (st *Stage) play(row Row, victim Victim) {
 	}
 	s := &scene{Stage: st, row: row, victim: victim.Node, worker: victim.Worker}
 	st.scenes = append(st.scenes, s)
+	if row.LosesVoter && time.Since(st.voterLost) < voterRepairTime {
+		st.mayLackMajority = true
+	}
 	row.begin(s)
+	if row.LosesVoter {
+		st.voterLost = time.Now()
+	}
 }
 
 // Failures returns the errors of the steps that had to wait for Heal, and of shutdowns. A healthy cluster causes none.
@@ -254,7 +263,7 @@ func (st *Stage) finishScenes() error {
 			}
 		}
 		if stuck == nil {
-			st.scenes = nil
+			st.scenes, st.mayLackMajority = nil, false
 			return nil
 		}
 		if time.Since(progress) > 2*st.c.Patience() || st.t.Context().Err() != nil {
