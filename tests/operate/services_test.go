@@ -368,3 +368,33 @@ func TestPendingCallsAreAllListedBesideABrokenLink(t *testing.T) {
 		}
 	})
 }
+
+// An operator needs the calls most when the nodes are down, since one of the calls may be the cause.
+func TestPendingCallsAreListedAsIncompleteWithoutAMajority(t *testing.T) {
+	const keys = 50
+	testcluster.Simulate(t, 3, node.Config{Partitions: 64, Services: []ringcore.Service{bank}}, func(t *testing.T, c *testcluster.Cluster) {
+		for i := range keys {
+			_, err := plan.Do(t.Context(), c.Node(0), fmt.Sprint(i), amount{1})
+			c.Must(err)
+		}
+		survivor := c.Node(0)
+		list := func() (pending admin.DeferredView) {
+			c.Must(c.TrySend(t.Context(), survivor, http.MethodGet, "/v1/pending/bank", nil, &pending))
+			return pending
+		}
+		if pending := list(); pending.Total != keys || !pending.Complete {
+			t.Fatalf("with all nodes, it lists %d timers, and complete is %v", pending.Total, pending.Complete)
+		}
+		for _, n := range c.Others(survivor) {
+			c.Kill(n)
+		}
+		time.Sleep(15 * time.Second) // until it has noticed
+		began := time.Now()
+		if pending := list(); pending.Total != keys || pending.Complete {
+			t.Errorf("it lists %d timers, and complete is %v", pending.Total, pending.Complete)
+		}
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("the listing takes %v", took)
+		}
+	})
+}

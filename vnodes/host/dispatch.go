@@ -93,36 +93,38 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 		if v == nil { // they went to their owner, which may have been read before they arrived
 			return &wire.Error{Code: wire.Moved, Message: "there are no such hints here", Epoch: m.env.Epoch()}
 		}
-		return cover(ctx, v, c, false, emit)
+		return cover(ctx, v, c, slot.MayLag, emit)
 	}
 	m.hints.CheckPause()
 	v, err := m.slots.OpenForCover(ctx, svc, c)
 	if err != nil {
 		return err
 	}
-	current := false
+	freshness := slot.MayLag
 	if svc.Plain && !c.Fold && exact.UsesLog(m.env, svc) {
-		caughtUp := m.groups.TryCatchUp(ctx, svc, p) == nil
+		freshness = m.groups.TryCatchUp(ctx, svc, p)
 		verdict := v.Decide(admission.ExactCover)
 		if verdict.Code == wire.Moved {
 			return &wire.Error{Code: wire.Moved, Epoch: m.env.Epoch()}
 		}
-		current = caughtUp && verdict.Runs()
+		if freshness == slot.CaughtUp && !verdict.Runs() {
+			freshness = slot.MayLag
+		}
 	}
-	if !current {
+	if freshness != slot.CaughtUp {
 		if err := exact.AwaitLogged(ctx, v); err != nil {
 			return err
 		}
 	}
-	return cover(ctx, v, c, current, emit)
+	return cover(ctx, v, c, freshness, emit)
 }
 
 // cover has a fold answered by the toolkit, and any other coverage call by the vnode.
-func cover(ctx context.Context, v *slot.Vnode, c *wire.CoverCall, current bool, emit func(*wire.Item) error) error {
+func cover(ctx context.Context, v *slot.Vnode, c *wire.CoverCall, freshness slot.Freshness, emit func(*wire.Item) error) error {
 	if c.Fold {
 		return fold.Serve(ctx, v, c, emit)
 	}
-	return parallel.Gated(ctx, func(ctx context.Context) error { return v.Cover(ctx, c, current, emit) })
+	return parallel.Gated(ctx, func(ctx context.Context) error { return v.Cover(ctx, c, freshness, emit) })
 }
 
 // ServeStream answers a stream that another node has opened with the request first. It returns

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/covering"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -37,6 +38,7 @@ type partitionReader struct {
 	bad   []origin // failed since the ring last changed
 
 	hintsUnread bool  // hints that a quorum has counted could not be read
+	stale       bool  // a slot has emitted covering.StaleMark
 	refusal     error // the last error of a part that was the service's answer
 	failure     error // why the last attempt failed
 }
@@ -46,6 +48,20 @@ var errTooFew = errors.New("too few of its replicas can be read: see ringcore cl
 
 // errTooManyFailed says that enough slots are up, but too many of them have failed in this query.
 var errTooManyFailed = errors.New("too many of its replicas have failed during the query")
+
+// errStale is the cause for a partition whose slot has emitted covering.StaleMark.
+var errStale = errors.New("the replica that was read has found no leader, and may lack writes: see ringcore cluster status")
+
+// gap returns why the items may lack writes although they were read to their end; nil if they do not.
+func (r *partitionReader) gap() error {
+	switch {
+	case r.hintsUnread:
+		return errHintsUnreachable
+	case r.stale:
+		return errStale
+	}
+	return nil
+}
 
 // attempt resumes reading with the newest ring. If too few slots are available it returns an
 // error, after reading those that are if partly is set.
@@ -139,6 +155,7 @@ func (r *partitionReader) read(ctx context.Context) error {
 	}
 	return m.run(r.q.combiner(), func(i int, it *wire.Item) error {
 		r.items++
+		r.stale = r.stale || covering.IsStaleMark(it)
 		if it.Deleted && !r.q.all {
 			return nil
 		}

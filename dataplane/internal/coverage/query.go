@@ -1,6 +1,7 @@
 package coverage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ func (q *query) partition(ctx context.Context, read *partitionReader) {
 	for tries := 0; ctx.Err() == nil; tries++ {
 		before := read.items
 		err := read.attempt(ctx, false)
-		if err == nil && read.hintsUnread {
+		if err == nil && read.gap() != nil {
 			break
 		}
 		if err == nil || q.inChildren(ctx, read) {
@@ -70,7 +71,7 @@ func (q *query) partition(ctx context.Context, read *partitionReader) {
 			tries = 0
 		}
 		if tries == maxTries || err == errTooFew && !q.inGrace() {
-			if err = read.attempt(ctx, true); err == nil && !read.hintsUnread || err != nil && q.inChildren(ctx, read) {
+			if err = read.attempt(ctx, true); err == nil && read.gap() == nil || err != nil && q.inChildren(ctx, read) {
 				return
 			}
 			q.c.Log.Debug("partition not covered", "partition", read.p, "err", err)
@@ -98,7 +99,7 @@ func (q *query) inChildren(ctx context.Context, parent *partitionReader) bool {
 	}
 	for _, p := range parent.p.Children(parent.of, now) {
 		at := position{parent.at.begun, slices.Clone(parent.at.key)}
-		q.partition(ctx, &partitionReader{q: q, p: p, of: now, at: at, hintsUnread: parent.hintsUnread})
+		q.partition(ctx, &partitionReader{q: q, p: p, of: now, at: at, hintsUnread: parent.hintsUnread, stale: parent.stale})
 	}
 	return true
 }
@@ -116,11 +117,8 @@ func (q *query) missed() (all []ring.Partition) {
 // cause says why a missing partition was not read; empty if none is missing.
 func (q *query) cause() string {
 	for _, r := range q.missing {
-		switch {
-		case r.failure != nil:
-			return fmt.Sprintf("partition %d: %v", r.p, r.failure)
-		case r.hintsUnread:
-			return fmt.Sprintf("partition %d: %v", r.p, errHintsUnreachable)
+		if err := cmp.Or(r.failure, r.gap()); err != nil {
+			return fmt.Sprintf("partition %d: %v", r.p, err)
 		}
 	}
 	if len(q.missing) > 0 {

@@ -3,6 +3,7 @@ package exact
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -213,8 +214,10 @@ const lastingCut = 3 * time.Second
 
 const (
 	keepAsking ifUnreached = false
-	giveUp     ifUnreached = true
+	giveUp     ifUnreached = true // with errLeaderUnreached
 )
+
+var errLeaderUnreached = errors.New("this node does not reach the partition's leader")
 
 // barrier finds the partition's leader under this node's current ring, and gets a barrier from it.
 func (g *group) barrier(ctx context.Context, unreached ifUnreached) (barrier, error) {
@@ -236,7 +239,7 @@ func (g *group) barrier(ctx context.Context, unreached ifUnreached) (barrier, er
 			if e := env.AsError(err); e.Code == wire.NotLeader && e.Message != "" {
 				next = ring.NodeID(e.Message)
 				if unreached == giveUp && g.Config.DownFor(next) >= lastingCut {
-					return b, wire.Errorf(wire.Unavailable, "this node does not reach the leader of partition %d of service %s", p, g.v.Service.Name)
+					return b, errLeaderUnreached
 				}
 			}
 			if next != g.Node && g.Config.Up(next) {
@@ -261,23 +264,37 @@ func (gs *Groups) hasMajority(members []ring.Replica) bool {
 // CatchUp waits until p has a working leader under this node's current ring, and this node's replica has applied all
 // that was committed before the call.
 func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Partition) error {
-	return gs.catchUp(ctx, svc, p, keepAsking)
-}
-
-// TryCatchUp is CatchUp for a caller that can do without it. It does not wait for a leader behind a broken link.
-func (gs *Groups) TryCatchUp(ctx context.Context, svc *service.Service, p ring.Partition) error {
-	return gs.catchUp(ctx, svc, p, giveUp)
-}
-
-func (gs *Groups) catchUp(ctx context.Context, svc *service.Service, p ring.Partition, unreached ifUnreached) error {
 	g, err := gs.openGroup(ctx, svc, p)
 	if err != nil {
 		return err
 	}
-	b, err := g.barrier(ctx, unreached)
+	b, err := g.barrier(ctx, keepAsking)
 	if err != nil {
 		return err
 	}
+	return g.applyUpTo(ctx, b, keepAsking)
+}
+
+// TryCatchUp is CatchUp for a caller that can do without it. It does not wait for a leader behind a broken link.
+func (gs *Groups) TryCatchUp(ctx context.Context, svc *service.Service, p ring.Partition) slot.Freshness {
+	g, err := gs.openGroup(ctx, svc, p)
+	if err != nil {
+		return slot.MayLag
+	}
+	b, err := g.barrier(ctx, giveUp)
+	switch {
+	case errors.Is(err, errLeaderUnreached):
+		return slot.MayLag
+	case err != nil:
+		return slot.Leaderless
+	case g.applyUpTo(ctx, b, giveUp) != nil:
+		return slot.MayLag
+	}
+	return slot.CaughtUp
+}
+
+// applyUpTo waits until this replica has applied all entries up to a barrier.
+func (g *group) applyUpTo(ctx context.Context, b barrier, unreached ifUnreached) error {
 	ctx, cancel := context.WithTimeout(ctx, env.StreamTimeout)
 	defer cancel()
 	for {

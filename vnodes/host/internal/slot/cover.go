@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/covering"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -62,9 +63,19 @@ func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.
 	}
 }
 
-// Cover answers a coverage call. current says that the records hold all that the log has committed.
-func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit func(*wire.Item) error) (err error) {
-	tx := &coverTx{ctx: ctx, current: current}
+// Freshness says how a slot's records compare with its partition's log.
+type Freshness int
+
+// The values of Freshness.
+const (
+	MayLag     Freshness = iota // they may lack committed writes, which another replica may have
+	Leaderless                  // likewise, and the replica has found no leader
+	CaughtUp                    // they hold all that the log has committed
+)
+
+// Cover answers a coverage call.
+func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, freshness Freshness, emit func(*wire.Item) error) (err error) {
+	tx := &coverTx{ctx: ctx, freshness: freshness}
 	tx.v = v
 	if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
 		err = verdict.Err()
@@ -89,8 +100,15 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 }
 
 // listCalls answers a listing of deferred calls. That reads only one replica, so one that may lack writes leaves it to another.
+// If it has found no leader, the others will hardly find one. So it lists what it has, after a mark that makes the listing incomplete.
 func (t *coverTx) listCalls(c *wire.CoverCall, emit func(*wire.Item) error) error {
-	if c.For == "" && !t.Exact() {
+	switch {
+	case c.For != "" || t.Exact():
+	case t.freshness == Leaderless && len(c.After) == 0: // a query that has passed a key would skip the mark
+		if err := emit(covering.StaleMark()); err != nil {
+			return err
+		}
+	default:
 		return wire.Errorf(wire.Unavailable, "this replica cannot catch up with a leader, and may lack deferred calls")
 	}
 	t.user()

@@ -22,8 +22,8 @@ import (
 // A fallback is asked only for what it holds, so a missing key is no error.
 type coverTx struct {
 	txn
-	ctx     context.Context // ends when the caller has gone
-	current bool            // the records hold all that the log has committed
+	ctx       context.Context // ends when the caller has gone
+	freshness Freshness
 }
 
 // user returns the Tx to pass to the user's vnode.
@@ -34,7 +34,7 @@ func (t *coverTx) calls() calls.Store {
 	return calls.Store{Tx: t.showAll(new(bridge.Tx[vnodes.Record])), Partitions: t.v.Service.Partitions}
 }
 
-func (t *coverTx) Exact() bool { return t.current || t.reader.Exact() }
+func (t *coverTx) Exact() bool { return t.freshness == CaughtUp || t.reader.Exact() }
 
 func (t *coverTx) Record(key []byte) (vnodes.Record, bool, error) { return t.v.Store.Get(key) }
 
