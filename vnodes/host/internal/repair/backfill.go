@@ -37,6 +37,8 @@ type backfill struct {
 // fillsAtOnce limits the emptied and forced slots that are filled concurrently.
 const fillsAtOnce = 4
 
+var errNoRing = errors.New("no ring is in force yet")
+
 // FillAdded fills the slots that d's session adds.
 func (bf *backfill) FillAdded(ctx context.Context, d *transfer.Job, services []*service.Service) error {
 	p := d.Session.Partition
@@ -103,11 +105,18 @@ func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
 	return err == nil
 }
 
-// fillEmptied fills a slot after a restart with memory storage, and lets it serve.
+// fillEmptied fills a slot after a restart with memory storage, and lets it serve. One that the ring has taken
+// away meanwhile needs nothing: if it returns, it gets its records like any new slot.
 func (bf *backfill) fillEmptied(f *fill) error {
 	id := f.svc.Slot(f.p)
-	if err := f.run(bf.Ctx, transfer.NewJob(bf.Env, bf.session(id), "fill"), f.svc.Voters(bf.Slots.Ring(), f.p)); err != nil {
-		return err
+	r := bf.Slots.Ring()
+	if r.Epoch == 0 {
+		return errNoRing
+	}
+	if f.svc.PlacedOn(r, f.p, bf.Node) {
+		if err := f.run(bf.Ctx, transfer.NewJob(bf.Env, bf.session(id), "fill"), f.svc.Voters(r, f.p)); err != nil {
+			return err
+		}
 	}
 	bf.Slots.Update(id, func(s *slot.State) { s.Emptied = false })
 	bf.Slots.RefreshGate(f.svc, f.p)
@@ -156,7 +165,7 @@ func (bf *backfill) fillForced(ctx context.Context, id service.VnodeID) error {
 	r := bf.Slots.Ring()
 	p := id.Partition
 	if r.Epoch == 0 {
-		return errors.New("no ring is in force yet")
+		return errNoRing
 	}
 	d := transfer.NewJob(bf.Env, bf.session(id), "fill")
 	bf.active.Store(id, d)

@@ -473,3 +473,29 @@ func TestCopiedRecordsAreNoticed(t *testing.T) {
 		}
 	})
 }
+
+// A slot that the ring takes away needs no records. The node would never be ready if it went on waiting for them.
+func TestFillEndsWhenAnEmptiedSlotIsTakenAway(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		w := hosttest.NewWorld(t, 3, 3, hosttest.QuickRepairs, hosttest.InMemory)
+		seedSources(w, 1, 2, 3)
+		w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment {
+			if f.Opened == wire.OpPull {
+				return hosttest.Sever
+			}
+			return hosttest.Deliver
+		})
+		h := w.Node(3).Restart()
+		w.Until("all slots wait for records", func() bool { return h.CatchingUp() == hosttest.Q })
+
+		if err := w.Commit(func(s *hosttest.State) error {
+			fewer := *s.Ring
+			fewer.N = 1
+			s.Ring = &fewer
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		w.Until("no slot waits for records", func() bool { return h.CatchingUp() == 0 && h.Recovering() == 0 })
+	})
+}
