@@ -110,13 +110,14 @@ func (s *scene) fromVictimOn() []*node.Node {
 }
 
 // rollOut restarts one member after another with a changed release, as Kubernetes does: the next one stops once the last is
-// ready. A member that is down gets the release when it starts.
+// ready. A member that is down gets the release when it starts. One that is leaving gets it too, since it can hand over only
+// the services that it runs.
 func (s *scene) rollOut(take when, change func(*Release)) {
 	var left []*node.Node // left[0] was restarted last, and is nil at first; the others await their turn
 	take("roll a release out", func(*node.Node) error {
 		if left == nil {
 			s.program.changeRelease(change)
-			left = append([]*node.Node{nil}, s.fromVictimOn()...)
+			left = slices.Concat([]*node.Node{nil}, s.fromVictimOn(), s.leaving)
 		}
 		for {
 			if err := s.awaitReady(left[0]); err != nil {
