@@ -388,7 +388,12 @@ func TestPendingCallsAreListedAsIncompleteWithoutAMajority(t *testing.T) {
 		for _, n := range c.Others(survivor) {
 			c.Kill(n)
 		}
-		time.Sleep(15 * time.Second) // until it has noticed
+		testcluster.Eventually(t, "the survivor takes the others for down", func() error {
+			if down := survivor.Parts().Live.Down(); len(down) != 2 {
+				return fmt.Errorf("only %v", down)
+			}
+			return nil
+		})
 		began := time.Now()
 		if pending := list(); pending.Total != keys || pending.Complete {
 			t.Errorf("it lists %d timers, and complete is %v", pending.Total, pending.Complete)

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// voterRepairTime is how long raft may take to have all its voters again, after a row with LosesVoter has taken its steps.
+// voterRepairTime is how long raft may take to replace a voter that a row has destroyed.
 const voterRepairTime = 10 * time.Second
 
 // recoverLostMajority follows the playbook "The raft majority is lost", if the rows may have caused that and no leader appears.

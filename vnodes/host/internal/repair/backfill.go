@@ -105,8 +105,8 @@ func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
 	return err == nil
 }
 
-// fillEmptied fills a slot after a restart with memory storage, and lets it serve. One that the ring has taken
-// away meanwhile needs nothing: if it returns, it gets its records like any new slot.
+// fillEmptied fills a slot after a restart with memory storage, and lets it serve. A slot that the ring has taken
+// from this node is not filled. If the ring gives it back, it gets its records like any new slot.
 func (bf *backfill) fillEmptied(f *fill) error {
 	id := f.svc.Slot(f.p)
 	r := bf.Slots.Ring()

@@ -99,8 +99,9 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, freshness Freshnes
 	return v.EndCover(c, err)
 }
 
-// listCalls answers a listing of deferred calls. That reads only one replica, so one that may lack writes leaves it to another.
-// If it has found no leader, the others will hardly find one. So it lists what it has, after a mark that makes the listing incomplete.
+// listCalls answers a listing of deferred calls. A listing reads only one replica, so a replica that may lack writes fails, and
+// the query asks the next. Without a leader, the next probably cannot catch up either. The replica then lists what it has, after
+// a mark that makes the listing incomplete.
 func (t *coverTx) listCalls(c *wire.CoverCall, emit func(*wire.Item) error) error {
 	switch {
 	case c.For != "" || t.Exact():
