@@ -210,13 +210,17 @@ func probeMember(ctx context.Context, who dataplane.Identity, addrs []string, cl
 	return introduceReply{}, untrusted
 }
 
+// lostRecoveryAdvice is for a node that has heard of a recovery, and may find nobody to follow.
+const lostRecoveryAdvice = "if the node on which ringcore recover ran is lost for good, run ringcore recover again on a survivor"
+
 // sawGeneration handles a member that has another generation. If that is newer, this node stops
 // serving until it has adopted the new metadata. Connection readers call it, so it must not block.
 func (c *core) sawGeneration(from ring.NodeID, generation uint64) {
 	if from == c.self.ID || generation <= c.generation.N || !c.hasMeta.Load() || !c.isCurrent(from) || c.n.outdated.Swap(true) {
 		return
 	}
-	c.n.log.Warn("the cluster was recovered: this node serves nothing until it has followed", "peer", from, "generation", generation)
+	c.n.log.Warn("the cluster was recovered: this node serves nothing until it has followed", "peer", from, "generation", generation,
+		"advice", lostRecoveryAdvice)
 	c.n.newer <- newerGeneration{c, from} // cannot block: the buffer is empty while outdated is false
 }
 
@@ -366,7 +370,7 @@ func (n *Node) whyNotServing() string {
 	case n.joining.Load():
 		return "this node is joining another cluster and serves nothing until it has"
 	case n.outdated.Load():
-		return "the cluster was recovered without this node, which serves nothing until it has followed"
+		return "the cluster was recovered without this node, which serves nothing until it has followed: " + lostRecoveryAdvice
 	case n.setBack.Load():
 		return "this node's data directory is an old copy, so it stops: ask another node, and see this one's log"
 	}

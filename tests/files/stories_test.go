@@ -436,6 +436,32 @@ func TestRecoveryFromLostLogs(t *testing.T) {
 	})
 }
 
+// The others serve nothing once they have heard of a recovery, so they must say what to do if its node is lost.
+func TestRecoveredNodeIsLostBeforeTheOthersFollow(t *testing.T) {
+	t.Parallel()
+	story(t, 3, func(s *site) {
+		for _, n := range s.members {
+			s.Stop(n)
+			s.Must(os.RemoveAll(one(s.t, s.Dir(n), "clusters/*/raft")))
+		}
+		lost, survivor := s.members[0], s.members[1]
+		s.Must(s.recover(s.Dir(lost)))
+		s.Restart(lost)
+		s.Restart(survivor)
+		s.Kill(lost)
+		s.Restart(s.members[2])
+		testcluster.Eventually(s.t, "a read gets advice", func() error {
+			return testcluster.Mentions(s.read(), "lost for good", "ringcore recover")
+		})
+
+		s.Stop(survivor)
+		s.Must(s.recover(s.Dir(survivor)))
+		s.Restart(survivor)
+		testcluster.Eventually(s.t, "all keys are read", s.read)
+		s.changeMetadata(s.Named(survivor.Name()))
+	})
+}
+
 // A second process is refused before it changes anything, even if the first one's LOCK was deleted.
 func TestSecondProcessWithoutLOCK(t *testing.T) {
 	t.Parallel()
