@@ -403,3 +403,40 @@ func TestPendingCallsAreListedAsIncompleteWithoutAMajority(t *testing.T) {
 		}
 	})
 }
+
+// A node that is cut off still lists the call as parked, although the others have retried it.
+func TestParkIsNotConfirmedFromAStaleCopy(t *testing.T) {
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{bank}}, func(t *testing.T, c *testcluster.Cluster) {
+		cutOff, other := c.Node(0), c.Node(1)
+		_, err := plan.Do(t.Context(), other, "a", amount{1})
+		c.Must(err)
+		var pending admin.DeferredView
+		c.Must(c.TrySend(t.Context(), other, http.MethodGet, "/v1/pending/bank", nil, &pending))
+		ids := []string{pending.Calls[0].ID}
+		park := func() (done admin.Withdrawn, err error) {
+			err = c.TrySend(t.Context(), cutOff, http.MethodPost, "/v1/pending/bank/park", admin.WithdrawRequest{IDs: ids}, &done)
+			return done, err
+		}
+		for range 2 { // it may be parked already
+			if done, err := park(); err != nil || done.Calls != 1 {
+				t.Fatalf("with all nodes, park answers %+v, %v", done, err)
+			}
+		}
+		c.AwaitIdle()
+
+		c.Isolate(cutOff)
+		testcluster.Eventually(t, "the others retry the call", func() error {
+			return c.TrySend(t.Context(), other, http.MethodPost, "/v1/parked/bank/retry", admin.UnparkRequest{IDs: ids}, new(admin.Unparked))
+		})
+		testcluster.Eventually(t, "the node takes the others for down", func() error {
+			if down := cutOff.Parts().Live.Down(); len(down) != 2 {
+				return fmt.Errorf("only %v", down)
+			}
+			return nil
+		})
+		if done, err := park(); err == nil {
+			t.Errorf("park answers %+v, and the call is pending", done)
+		}
+		c.Heal()
+	})
+}

@@ -101,5 +101,8 @@ func (c *DeferredCall) Withdraw(drop bool, r *ring.Ring) wire.Call {
 	return operator.Withdraw(&c.call, drop, r, c.partition)
 }
 
+// Probe returns a command that does nothing, for the leader of the call's partition. r is the ring in which it was listed.
+func (c *DeferredCall) Probe(r *ring.Ring) wire.Call { return operator.Probe(r, c.partition) }
+
 // Unpark returns the command that has a parked call tried again from the start, or drops it.
 func (c *DeferredCall) Unpark(drop bool) wire.Call { return operator.Unpark(&c.call, drop) }

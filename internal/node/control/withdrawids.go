@@ -69,7 +69,8 @@ func (s *idSearch) takePending(call *host.DeferredCall) {
 	delete(s.missing, call.ID)
 }
 
-// amongParked finds the calls that have failed for good since the operator has listed them.
+// amongParked finds the calls that have failed for good since the operator has listed them. A replica without a leader
+// may list a call that is no longer parked, so one that is to stay parked counts only if its partition's leader answers.
 func (s *idSearch) amongParked(ctx context.Context) (complete bool, _ error) {
 	return s.c.EachDeferred(ctx, s.service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
 		switch {
@@ -77,7 +78,7 @@ func (s *idSearch) amongParked(ctx context.Context) (complete bool, _ error) {
 		case s.drop:
 			s.w.addDrop(s.c, s.service, call, call.Unpark(s.drop))
 		default:
-			s.w.result.Calls++
+			s.w.add(call, call.Probe(s.c.Meta.Ring()))
 		}
 		delete(s.missing, call.ID)
 	})
