@@ -434,9 +434,8 @@ func TestParkIsNotConfirmedFromAStaleCopy(t *testing.T) {
 			}
 			return nil
 		})
-		if done, err := park(); err == nil {
-			t.Errorf("park answers %+v, and the call is pending", done)
+		if done, err := park(); err == nil || !strings.Contains(err.Error(), "could not be read, so nothing was changed") {
+			t.Errorf("the call is pending, and park answers %+v, %v", done, err)
 		}
-		c.Heal()
 	})
 }

@@ -90,6 +90,9 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 	return call, nil
 }
 
+// Partition returns the partition that stores the call.
+func (c *DeferredCall) Partition() ring.Partition { return c.partition }
+
 // Identity is the number by which the tables of running tries know a task.
 func (c *DeferredCall) Identity() uint64 { return c.call.Identity() }
 
@@ -100,9 +103,6 @@ var ErrUnderWay = operator.ErrUnderWay
 func (c *DeferredCall) Withdraw(drop bool, r *ring.Ring) wire.Call {
 	return operator.Withdraw(&c.call, drop, r, c.partition)
 }
-
-// Probe returns a command that does nothing, for the leader of the call's partition. r is the ring in which it was listed.
-func (c *DeferredCall) Probe(r *ring.Ring) wire.Call { return operator.Probe(r, c.partition) }
 
 // Unpark returns the command that has a parked call tried again from the start, or drops it.
 func (c *DeferredCall) Unpark(drop bool) wire.Call { return operator.Unpark(&c.call, drop) }

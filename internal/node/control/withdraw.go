@@ -150,7 +150,7 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 		missing[id] = true
 	}
 	var w withdrawal
-	complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
+	read, err := c.EachParked(ctx, service, func(call *host.DeferredCall) {
 		switch {
 		case !req.All && !missing[call.ID]:
 		case drop:
@@ -163,7 +163,7 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 	switch {
 	case err != nil:
 		return done, err
-	case !complete && (req.All || len(missing) > 0):
+	case !read.Complete && (req.All || len(missing) > 0):
 		return done, errUnread(service)
 	case len(missing) > 0:
 		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",

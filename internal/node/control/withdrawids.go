@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/services/runcalls"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
@@ -69,19 +70,29 @@ func (s *idSearch) takePending(call *host.DeferredCall) {
 	delete(s.missing, call.ID)
 }
 
-// amongParked finds the calls that have failed for good since the operator has listed them. A replica without a leader
-// may list a call that is no longer parked, so one that is to stay parked counts only if its partition's leader answers.
+// amongParked finds the calls that have failed for good since the operator has listed them.
+//
+// To park such a call takes no command, so no leader would notice that a stale replica has listed it. It therefore counts
+// only if its partition was read whole.
 func (s *idSearch) amongParked(ctx context.Context) (complete bool, _ error) {
-	return s.c.EachDeferred(ctx, s.service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
+	parkedIn := make(map[string]ring.Partition)
+	read, err := s.c.EachParked(ctx, s.service, func(call *host.DeferredCall) {
 		switch {
 		case !s.missing[call.ID]:
 		case s.drop:
 			s.w.addDrop(s.c, s.service, call, call.Unpark(s.drop))
+			delete(s.missing, call.ID)
 		default:
-			s.w.add(call, call.Probe(s.c.Meta.Ring()))
+			parkedIn[call.ID] = call.Partition()
 		}
-		delete(s.missing, call.ID)
 	})
+	for id, p := range parkedIn {
+		if !slices.Contains(read.Missing, p) {
+			s.w.result.Calls++
+			delete(s.missing, id)
+		}
+	}
+	return read.Complete, err
 }
 
 var errItemParked = wire.Errorf(wire.Conflict, "an item of a batch cannot be parked between its tries, so nothing was changed: drop it, or pause the service")

@@ -91,21 +91,28 @@ func (c *Cluster) isExact(service string) (bool, error) {
 
 // EachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
 func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
-	_, complete, err = c.eachListed(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), fn)
-	return complete, err
+	read, err := c.eachListed(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), fn)
+	return read.Complete, err
+}
+
+// EachParked calls fn with the parked calls of a service.
+func (c *Cluster) EachParked(ctx context.Context, service string, fn func(*host.DeferredCall)) (Listed, error) {
+	return c.eachListed(ctx, service, host.ListDeferred(true, nil), fn)
 }
 
 // EachEarliest is EachDeferred, but may only count the timers that are not among the first q.Limit calls which q selects.
 func (c *Cluster) EachEarliest(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (omitted int, complete bool, err error) {
+	var read Listed
 	switch key := []byte(q.Key); {
 	case q.Parked:
-		return c.eachListed(ctx, service, host.ListDeferred(true, key), fn)
-	case q.Retrying: // it selects none of those timers
-		_, complete, err = c.eachListed(ctx, service, c.Vnodes.ListEarliest(0, key), fn)
-		return 0, complete, err
+		read, err = c.eachListed(ctx, service, host.ListDeferred(true, key), fn)
+	case q.Retrying:
+		read, err = c.eachListed(ctx, service, c.Vnodes.ListEarliest(0, key), fn)
+		read.omitted = 0 // it selects none of those timers
 	default:
-		return c.eachListed(ctx, service, c.Vnodes.ListEarliest(q.Limit, key), fn)
+		read, err = c.eachListed(ctx, service, c.Vnodes.ListEarliest(q.Limit, key), fn)
 	}
+	return read.omitted, read.Complete, err
 }
 
 // CheckHasCalls fails if a key, which has no state, is known to have no timers, tasks or parked calls either.
@@ -123,18 +130,25 @@ func (c *Cluster) CheckHasCalls(ctx context.Context, service, bucket, key string
 	return wire.Errorf(wire.NotFound, "service %s stores nothing under the key %.200q in the bucket %q: name the Bucket of its commands", service, key, bucket)
 }
 
-func (c *Cluster) eachListed(ctx context.Context, service string, listing []byte, fn func(*host.DeferredCall)) (omitted int, complete bool, err error) {
+// Listed says how much a listing of deferred calls has read.
+type Listed struct {
+	Complete bool
+	Missing  []ring.Partition // their calls may be absent from the listing, or out of date
+	omitted  int              // timers that were only counted
+}
+
+func (c *Cluster) eachListed(ctx context.Context, service string, listing []byte, fn func(*host.DeferredCall)) (read Listed, err error) {
 	exact, err := c.isExact(service)
 	if err != nil {
-		return 0, false, err
+		return read, err
 	}
 	if !exact || c.Capability(metadata.DeferredCapability) < 1 {
-		return 0, true, nil // it cannot have any
+		return Listed{Complete: true}, nil // it cannot have any
 	}
 	partitions := c.Vnodes.Ring().Q()
 	result, err := c.Router.Cover(ctx, service, listing, dataplane.CoverOptions{R: 1}, func(it dataplane.CoverItem) error {
 		if n, ok := c.Vnodes.OmittedTimers(&it.Item); ok {
-			omitted += n
+			read.omitted += n
 			return nil
 		}
 		call, err := host.ParseDeferred(it.Partition, &it.Item)
@@ -144,7 +158,9 @@ func (c *Cluster) eachListed(ctx context.Context, service string, listing []byte
 		}
 		return err
 	})
-	return omitted, result.Complete && c.Meta.Ring().Q() == partitions, err // a resize gives messages other keys
+	read.Complete = result.Complete && c.Meta.Ring().Q() == partitions // a resize gives messages other keys
+	read.Missing = result.Missing
+	return read, err
 }
 
 // DeferredCalls lists the earliest of a service's pending or parked calls.
