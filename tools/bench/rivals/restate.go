@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -54,7 +55,11 @@ func startRestate(ctx context.Context, s *site) (counter, error) {
 		if err != nil {
 			return 0, err
 		}
-		reply, err := post(fmt.Sprintf("http://127.0.0.1:808%d/count/%s/run", rand.N(restateNodes), key), string(args))
+		ingress := fmt.Sprint("http://127.0.0.1:808", rand.N(restateNodes))
+		reply, err := post(ingress+"/count/"+key+"/run", string(args))
+		if errors.Is(err, errConflict) { // each key is new, so Restate has submitted the run twice by itself
+			reply, err = read(restateClient.Get(ingress + "/restate/workflow/count/" + key + "/attach"))
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -95,15 +100,25 @@ func countInRestate(ctx restate.WorkflowContext, j Job) (Job, error) {
 
 var restateClient = http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
 
+var errConflict = errors.New("409 Conflict")
+
 func post(url, body string) (string, error) {
-	res, err := restateClient.Post(url, "application/json", strings.NewReader(body))
+	return read(restateClient.Post(url, "application/json", strings.NewReader(body)))
+}
+
+// read returns the body of a successful response.
+func read(res *http.Response, err error) (string, error) {
 	if err != nil {
 		return "", err
 	}
 	defer res.Body.Close()
 	reply, err := io.ReadAll(res.Body)
-	if err == nil && res.StatusCode >= http.StatusMultipleChoices {
-		err = fmt.Errorf("%s: %s: %s", url, res.Status, reply)
+	switch {
+	case err != nil:
+	case res.StatusCode == http.StatusConflict:
+		err = fmt.Errorf("%s: %w: %s", res.Request.URL, errConflict, reply)
+	case res.StatusCode >= http.StatusMultipleChoices:
+		err = fmt.Errorf("%s: %s: %s", res.Request.URL, res.Status, reply)
 	}
 	return string(reply), err
 }
