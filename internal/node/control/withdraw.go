@@ -74,7 +74,7 @@ func errUnread(service string) error {
 }
 
 func (w *withdrawal) selectAll(ctx context.Context, c *view.Cluster, service string, req *admin.WithdrawRequest, drop bool) error {
-	complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Key: req.Key}, func(call *host.DeferredCall) {
+	read, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Key: req.Key}, func(call *host.DeferredCall) {
 		switch {
 		case req.Method != "" && c.DescribeCall(service, call).Method != req.Method:
 		case drop && servesRun(c, service, call):
@@ -85,6 +85,7 @@ func (w *withdrawal) selectAll(ctx context.Context, c *view.Cluster, service str
 			w.add(call, call.Withdraw(drop, c.Meta.Ring()))
 		}
 	})
+	complete := read.Complete
 	if err == nil && complete && drop {
 		complete, err = w.selectAllItems(ctx, c, service, req)
 	}
@@ -150,7 +151,7 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 		missing[id] = true
 	}
 	var w withdrawal
-	read, err := c.EachParked(ctx, service, func(call *host.DeferredCall) {
+	read, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
 		switch {
 		case !req.All && !missing[call.ID]:
 		case drop:

@@ -56,7 +56,8 @@ func (s *idSearch) amongEarliest(ctx context.Context) (complete bool, err error)
 }
 
 func (s *idSearch) amongPending(ctx context.Context) (complete bool, _ error) {
-	return s.c.EachDeferred(ctx, s.service, admin.DeferredQuery{}, s.takePending)
+	read, err := s.c.EachDeferred(ctx, s.service, admin.DeferredQuery{}, s.takePending)
+	return read.Complete, err
 }
 
 func (s *idSearch) takePending(call *host.DeferredCall) {
@@ -72,11 +73,11 @@ func (s *idSearch) takePending(call *host.DeferredCall) {
 
 // amongParked finds the calls that have failed for good since the operator has listed them.
 //
-// To park such a call takes no command, so no leader would notice that a stale replica has listed it. It therefore counts
-// only if its partition was read whole.
+// No command is sent to park a call that is already parked, so the listing is the only evidence. A replica without a leader
+// may list a call that has been retried since. So such a call counts only if the listing does not report its partition as missing.
 func (s *idSearch) amongParked(ctx context.Context) (complete bool, _ error) {
 	parkedIn := make(map[string]ring.Partition)
-	read, err := s.c.EachParked(ctx, s.service, func(call *host.DeferredCall) {
+	read, err := s.c.EachDeferred(ctx, s.service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
 		switch {
 		case !s.missing[call.ID]:
 		case s.drop:

@@ -159,7 +159,7 @@ func (f *filler) awaitPosts(ctx context.Context) error {
 // eachPost calls fn with the service's pending and parked posts.
 func (f *filler) eachPost(ctx context.Context, fn func(*host.DeferredCall)) error {
 	for _, parked := range []bool{false, true} {
-		all, err := f.c.Newest().EachDeferred(ctx, f.id.Service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
+		read, err := f.c.Newest().EachDeferred(ctx, f.id.Service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
 			if call.Bucket == index.Bucket {
 				fn(call)
 			}
@@ -167,7 +167,7 @@ func (f *filler) eachPost(ctx context.Context, fn func(*host.DeferredCall)) erro
 		if err != nil {
 			return err
 		}
-		if !all {
+		if !read.Complete {
 			return errors.New("the messages of some partitions could not be listed")
 		}
 	}

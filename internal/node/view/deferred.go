@@ -89,15 +89,9 @@ func (c *Cluster) isExact(service string) (bool, error) {
 	return slices.ContainsFunc(c.Vnodes.Deferred(), func(d host.DeferredStatus) bool { return d.Service == service }), nil
 }
 
-// EachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
-func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
-	read, err := c.eachListed(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), fn)
-	return read.Complete, err
-}
-
-// EachParked calls fn with the parked calls of a service.
-func (c *Cluster) EachParked(ctx context.Context, service string, fn func(*host.DeferredCall)) (Listed, error) {
-	return c.eachListed(ctx, service, host.ListDeferred(true, nil), fn)
+// EachDeferred calls fn with the deferred calls of a service that q selects.
+func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (Listed, error) {
+	return c.eachListed(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), fn)
 }
 
 // EachEarliest is EachDeferred, but may only count the timers that are not among the first q.Limit calls which q selects.
@@ -133,7 +127,7 @@ func (c *Cluster) CheckHasCalls(ctx context.Context, service, bucket, key string
 // Listed says how much a listing of deferred calls has read.
 type Listed struct {
 	Complete bool
-	Missing  []ring.Partition // their calls may be absent from the listing, or out of date
+	Missing  []ring.Partition // not read to their end: their calls may be absent, or out of date
 	omitted  int              // timers that were only counted
 }
 

@@ -47,7 +47,7 @@ func (c *Cluster) CountStoredWork(ctx context.Context, workflows []string) (admi
 
 func (c *Cluster) countCalls(ctx context.Context, service string, workflows []string, counts map[string]int64) error {
 	for _, parked := range []bool{false, true} {
-		complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
+		read, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
 			if call.Queue() != "" || call.OnWorker() || c.Vnodes.IsRemote(service, call) {
 				counts[work.Capability]++
 			}
@@ -70,7 +70,7 @@ func (c *Cluster) countCalls(ctx context.Context, service string, workflows []st
 		if err != nil {
 			return err
 		}
-		if !complete {
+		if !read.Complete {
 			return wire.Errorf(wire.Unavailable, "not all deferred calls could be read: see ringcore cluster status, or raise --timeout")
 		}
 	}

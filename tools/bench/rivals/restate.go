@@ -57,7 +57,7 @@ func startRestate(ctx context.Context, s *site) (counter, error) {
 		}
 		ingress := fmt.Sprint("http://127.0.0.1:808", rand.N(restateNodes))
 		reply, err := post(ingress+"/count/"+key+"/run", string(args))
-		if errors.Is(err, errConflict) { // each key is new, so Restate has submitted the run twice by itself
+		if errors.Is(err, errConflict) { // the run exists although its key is new, as seen soon after Restate starts
 			reply, err = read(restateClient.Get(ingress + "/restate/workflow/count/" + key + "/attach"))
 		}
 		if err != nil {
