@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -53,6 +54,13 @@ func labelsAndActs(w *workflow.Run, n int) (int, error) {
 
 func ofCustomer(n int) workflow.Search {
 	return workflow.Search{Labels: labels{"customer": fmt.Sprint("c", n)}}
+}
+
+// Release 9 ignores a field that it does not know, and would list runs that do not match it.
+func TestFilterHasOnlyTheFieldsOfRelease9(t *testing.T) {
+	if n := reflect.TypeFor[workflow.Filter]().NumField(); n != 2 {
+		t.Errorf("Filter has %d fields, want Workflow and State: add others to Search", n)
+	}
 }
 
 func TestSearchMatchesAllItsFields(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
+	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
 type labels = map[string]string
@@ -129,6 +130,31 @@ func TestHeldReplaySetsNoLabelBack(t *testing.T) {
 		s.wantLabels("removes", labels{"stage": "two"})
 		s.wantLabels("new", labels{"stage": "one", "waits": "yes", "release": "broken"})
 	})
+}
+
+// A retry of more steps than one turn may take stops midway through the journal, as a held replay does.
+func TestLongRetrySetsNoLabelBack(t *testing.T) {
+	once := doomed.With(options{Retry: typed.Retry{Tries: 1}})
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		w.Label("stage", "one")
+		var steps []*workflow.Future[int]
+		for i := range 2 * record.StepsPerTurn {
+			steps = append(steps, workflow.Do(w, once, i))
+		}
+		w.Label("stage", "two")
+		var errs []error
+		for _, step := range steps {
+			errs = append(errs, step.Err())
+		}
+		return 0, errors.Join(errs...)
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.awaitState("a", workflow.Failed, "")
+		s.pause(true) // no second turn follows
+		s.do(flow.Retry, "a")
+		s.wantLabels("a", labels{"stage": "two"})
+	}, doomed.By(alwaysFails))
 }
 
 func TestBadLabelsAreReportedAndCostTheRunNothing(t *testing.T) {
@@ -261,6 +287,18 @@ func onLabelled(w *workflow.Run, n int) (int, error) {
 	return readsOne(w, 0)
 }
 
+func TestFirstLabelsAreStoredWithTheStart(t *testing.T) {
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		ctx, node := t.Context(), s.Node(0)
+		s.pause(true) // no later turn can set them
+		must(t, labelled.Start(ctx, node, "started", 1))
+		_, err := labelled.Begin(ctx, node, "begun", 1)
+		must(t, err)
+		must(t, workflow.SendOrStart(ctx, node, "sent", number, 0, labelled, 1))
+		s.wantFound(workflow.Search{Labels: labels{"run1": "yes"}}, "started", "begun", "sent")
+	}, labelled.By(onLabelled))
+}
+
 func TestNextRunOfAKeyBeginsWithoutLabels(t *testing.T) {
 	tell(t, 1, readsOne, func(t *testing.T, s story) {
 		ctx, node := t.Context(), s.Node(0)
@@ -303,8 +341,7 @@ func TestEndUserSeesNoLabelsAndCannotSearch(t *testing.T) {
 		if len(seen) != 3 || seen[0].Labels != nil || seen[1].Labels != nil || seen[2].Labels != nil {
 			t.Errorf("ann sees %+v", seen)
 		}
-		if found, err := workflow.Find("flows").All(ctx, ann, workflow.Search{}); err == nil {
-			t.Errorf("ann has found %+v", found)
-		}
+		_, err = workflow.Find("flows").All(ctx, ann, workflow.Search{})
+		must(t, matches(err, ringcore.ErrRefused))
 	}, labelled.By(onLabelled))
 }

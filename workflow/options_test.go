@@ -421,9 +421,8 @@ func TestEndUserGetsTheErrorOfBadOptions(t *testing.T) {
 		must(t, flow.Start(t.Context(), ann, "bad", -5))
 		_, err := flow.Result(t.Context(), ann, "good")
 		must(t, err)
-		if _, err := flow.Result(t.Context(), ann, "bad"); err == nil {
-			t.Error("the run with bad options has completed")
-		}
+		_, err = flow.Result(t.Context(), ann, "bad")
+		must(t, matches(err, ringcore.ErrBadRequest))
 		s.awaitState("bad", workflow.Failed, "")
 	})
 }

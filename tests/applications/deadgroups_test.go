@@ -260,6 +260,14 @@ func TestRetryForCountsTheWaitForAPermit(t *testing.T) {
 			t.Errorf("%d tries, want 1", n)
 		}
 	}
+	wantOneFailure := func(m *mailshot) func(*testing.T) {
+		return func(t *testing.T) {
+			time.Sleep(7 * time.Second)
+			if b := m.wantSucceeded(time.Second, 0); b.Failed != 1 {
+				t.Errorf("%+v, want one failure", *b)
+			}
+		}
+	}
 	t.Run("a late first try", func(t *testing.T) {
 		blocks := new(meter).takes(6 * time.Second)
 		declaredStory(t, 1, node.Config{}, task, func(_ *testing.T, s *taskShop, call job) {
@@ -284,14 +292,15 @@ func TestRetryForCountsTheWaitForAPermit(t *testing.T) {
 		task.Else = nil
 		for _, places := range []int{0, 2} {
 			m := mailshot{send: task, pace: workflow.Pace{AtOnce: places}, items: itemsOfTenants(1, 3), work: []taskWork{fails, taskWaits}}
-			m.run(t, func(t *testing.T) {
-				time.Sleep(7 * time.Second)
-				if b := m.wantSucceeded(time.Second, 0); b.Failed != 1 {
-					t.Errorf("%+v, want one failure", *b)
-				}
-			})
+			m.run(t, wantOneFailure(&m))
 			wantOneTry(t)
 		}
+	})
+	t.Run("the For of a batch's call", func(t *testing.T) {
+		declared := job{Limit: task.Limit, LimitPer: byTenant}
+		m := mailshot{send: declared.With(typed.TaskOptions{Retry: task.Retry}), items: itemsOfTenants(1, 3), work: []taskWork{fails, taskWaits}}
+		m.run(t, wantOneFailure(&m))
+		wantOneTry(t)
 	})
 }
 

@@ -67,6 +67,15 @@ func TestProtocolByHand(t *testing.T) {
 	})
 }
 
+// So a worker that was written before Task.With obeys them.
+func TestOptionsOfACallComeInTheFieldsOfDeclaredOnes(t *testing.T) {
+	declared := job{Timeout: time.Hour, Heartbeat: time.Minute}
+	story(t, 1, declared.With(typed.TaskOptions{Timeout: 7 * time.Second, Heartbeat: 3 * time.Second}), func(s *shop) {
+		s.order("k", order{Args: "x"})
+		s.post("jobs/poll", `{"worker":"w","tasks":["job"]}`, 200, `"timeout_ms":7000,`, `"heartbeat_ms":3000,`)
+	})
+}
+
 func TestBadRequestsAreRefused(t *testing.T) {
 	story(t, 1, job{}, func(s *shop) {
 		s.post("other/poll", `{"worker":"w","tasks":["job"]}`, 404, "unknown_service")

@@ -117,6 +117,7 @@ func TestSequelObeysWhatAPollObeys(t *testing.T) {
 	}{
 		"another queue": {queue: "far", before: func(s *shop) { s.post("jobs/poll", `{"worker":"v","tasks":["job"],"queues":["far"],"free":0}`, 204) }},
 		"a limit":       {task: job{Limit: typed.Limit{AtOnce: 5}}, before: func(*shop) {}},
+		"a Within":      {task: job{}.With(typed.TaskOptions{Within: time.Hour}), before: func(*shop) {}},
 		"a pause":       {before: func(s *shop) { s.operate("pause", "") }},
 		"tasks that wait": {before: func(s *shop) {
 			s.startChains("other", 24, 1)

@@ -22,6 +22,7 @@ func TestWorkflowListSearches(t *testing.T) {
 			workflow.Child(w, trip, "hotel", none{})
 		case "oslo":
 			w.Label("customer", "\x1b[2J\nstate \u202e")
+			return none{}, w.After(time.Hour).Err()
 		}
 		return none{}, nil
 	}))
@@ -51,6 +52,7 @@ func TestWorkflowListSearches(t *testing.T) {
 		const escaped = `customer="\x1b[2J\nstate \u202e"`
 		s.ok("workflow list trips", "LABELS", `customer=acme query="a=b,c"`, escaped)
 		s.ok("workflow show trips oslo", "labels    "+escaped)
+		s.ok("cluster rollback-check --to 9", "is possible") // release 9 keeps the labels of open and ended runs
 
 		s.exits(base.ExitUsage, "workflow list trips --label customer", "NAME=VALUE")
 		s.exits(base.ExitUsage, "workflow list trips --label customer=", "lacks a name or a value")
