@@ -21,8 +21,8 @@ import (
 // Remote says that the task's function runs on workers: processes that hold no data, and that you deploy and scale apart
 // from the nodes. List the result among the service's methods instead of [Task.By], and pass By to worker.Run.
 //
-// Commands and workflows start the task as they start any other, and its options are those of this declaration. A try
-// goes on while the nodes are restarted or the partition gets another leader. If its worker dies, the try fails after
+// Commands and workflows start the task as they start any other, with the options of this declaration or of [Task.With].
+// A try goes on while the nodes are restarted or the partition gets another leader. If its worker dies, the try fails after
 // WorkerTimeout, and counts against Retry. While no worker asks for the task, it waits, which uses up no tries.
 //
 // The service's Arounds do not wrap a remote task. Pass them to worker.Run. Use [Method.Allow] to limit the commands

@@ -71,9 +71,9 @@ type Task[A, R any] struct {
 	// default of 30 minutes, and also caps tasks that have a Timeout or a Heartbeat. For example, with a Timeout of two
 	// hours, a try normally gets two hours, but gets only one hour on a node with --task-limit=1h.
 	//
-	// When a try reaches the default of 30 minutes or the operator's limit, what follows depends on the declaration. If
-	// the task sets Timeout, Heartbeat or Retry.For, the try counts as failed, and Retry applies. If it sets none of the
-	// three, the task fails permanently without a retry.
+	// When a try reaches the default of 30 minutes or the operator's limit, what follows depends on the task's options.
+	// If its declaration or its With sets Timeout, Heartbeat, Within or Retry.For, the try counts as failed, and Retry
+	// applies. Otherwise the task fails permanently without a retry.
 	Timeout time.Duration
 	// Heartbeat is how long a try may go without calling [Beat] (a heartbeat timeout). Zero turns the check off. If a try
 	// is silent for longer, its context is cancelled, and context.Cause says why. The try counts as failed, and the task
@@ -148,9 +148,9 @@ type Retry txstate.TaskRetry
 var ErrMayHaveRun = taskcall.ErrMayHaveRun
 
 // Forever is a value for Retry.For that makes a task retry without any limit, so that it outlasts any outage. Use it
-// for work that must happen, and leave Retry.Tries zero. Such a task ends only when it succeeds, is cancelled, returns
-// a [Permanent] error, or returns a business error (an error from [NewError] with a status below 500). While the task
-// keeps failing, the cluster's status and alerts report it.
+// for work that must happen, and leave Retry.Tries zero. Such a task ends only when it succeeds, is cancelled, exceeds
+// its TaskOptions.Within, or returns a [Permanent] error or a business error (one from [NewError] with a status below 500).
+// While the task keeps failing, the cluster's status and alerts report it.
 const Forever time.Duration = taskcall.Forever
 
 // RetryAfter wraps a task's error to ask for the next try after d. Use it when another system asks you to slow down, as

@@ -10,7 +10,8 @@
 //	err := worker.Run(ctx, worker.Config{Endpoints: urls}, encode.By(encodeFilm)) // in the worker's
 //
 // The function is written as for a node: typed.Beat, typed.Logger and FromTask work, and so do typed.Permanent,
-// typed.RetryAfter and the errors of typed.NewError. The task's options are those of the nodes' declaration.
+// typed.RetryAfter and the errors of typed.NewError. The task's options come from the nodes' declaration and
+// the call's With.
 //
 // A try goes on while nodes are restarted, crash, or move its partition. Its context is cancelled if no node has answered
 // the worker for 20 seconds (about 10 under a Limit.AtOnce), so that it stops before the nodes start another try. As on a
