@@ -122,65 +122,85 @@ func TestLinger(t *testing.T) {
 	})
 }
 
-// On a connection of the system's whoever lets go of the cork writes, as far as the other
-// side takes it; the rest goes later and in order.
+// overTCP runs f with an outbox on a real connection, whose other end is other. It runs in a bubble, where the cork's
+// timer cannot fire before f blocks: on a busy machine the real one would take frames from a Release.
+func overTCP(t *testing.T, f func(t *testing.T, k *socket.Cork, o *Outbox, other net.Conn)) {
+	bubble.Run(t, func(t *testing.T) {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close() //nolint:errcheck // nothing is left to lose
+		c, err := net.Dial("tcp", ln.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close() //nolint:errcheck // as above
+		other, err := ln.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer other.Close() //nolint:errcheck // as above
+		k := new(socket.Cork)
+		o := New(socket.Direct(c), Config{Cork: k, Limit: 1 << 30})
+		defer o.Close()
+		f(t, k, o, other)
+	})
+}
+
+// isDue reports whether the next write is left to Run.
+func isDue(o *Outbox) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.next == byRun
+}
+
+// hasQueued reports whether a frame waits for the next write.
+func hasQueued(o *Outbox) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.queue.Len() > 0
+}
+
+// On a real connection whoever releases the cork writes, as far as the other side takes it; the rest goes later and
+// in order.
 func TestReleaseWrites(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close() //nolint:errcheck // as below
-	c, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close() //nolint:errcheck // nothing is left to lose
-	other, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer other.Close() //nolint:errcheck // as above
-	k := new(socket.Cork)
-	o := New(socket.Direct(c), Config{Cork: k, Limit: 1 << 30})
-	body, id := make([]byte, 100_000), uint64(0)
-	send := func(frames int) {
-		k.Hold()
-		for range frames {
-			id++
-			if err := o.Force(&wire.Header{Kind: wire.KindReply, ID: id}, body); err != nil {
-				t.Fatal(err)
+	overTCP(t, func(t *testing.T, k *socket.Cork, o *Outbox, other net.Conn) {
+		body, id := make([]byte, 100_000), uint64(0)
+		send := func(frames int) {
+			k.Hold()
+			for range frames {
+				id++
+				if err := o.Force(&wire.Header{Kind: wire.KindReply, ID: id}, body); err != nil {
+					t.Fatal(err)
+				}
+			}
+			k.Release()
+		}
+		frames := wire.NewReader(other, wire.MaxBody)
+		read := uint64(0)
+		receive := func() {
+			f, err := frames.Read()
+			if read++; err != nil || f.ID != read {
+				t.Fatalf("frame %d is %d, %v", read, f.ID, err)
 			}
 		}
-		k.Release()
-	}
-	frames := wire.NewReader(other, wire.MaxBody)
-	read := uint64(0)
-	receive := func() {
-		f, err := frames.Read()
-		if read++; err != nil || f.ID != read {
-			t.Fatalf("frame %d is %d, %v", read, f.ID, err)
-		}
-	}
-	send(1) // nobody runs o
-	receive()
-	isDue := func() bool {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		return o.next == byRun
-	}
-	for !isDue() { // until the other side takes no more
-		send(10)
-	}
-	send(1)
-	var writer sync.WaitGroup
-	writer.Go(func() { _ = o.Run() })
-	for read < id {
+		send(1) // nobody runs o
 		receive()
-	}
-	send(1)
-	receive()
-	o.Close()
-	writer.Wait()
+		for !isDue(o) { // until the other side takes no more
+			send(10)
+		}
+		send(1)
+		var writer sync.WaitGroup
+		writer.Go(func() { _ = o.Run() })
+		for read < id {
+			receive()
+		}
+		send(1)
+		receive()
+		o.Close()
+		writer.Wait()
+	})
 }
 
 // What each way of queueing does as the queue fills, here of 10 kB and without
@@ -237,28 +257,18 @@ func TestOutboxBounds(t *testing.T) {
 // Who lets go of the cork writes what is short, of all connections, and wakes the writer of
 // one on which much waits.
 func TestFlushLeavesLongOnes(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close() //nolint:errcheck // nothing is left to lose
 	for _, n := range []int{100, maxFlush / 2, maxFlush + 1} {
-		c, err := net.Dial("tcp", ln.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		k := new(socket.Cork)
-		o := New(socket.Direct(c), Config{Cork: k, Limit: 1 << 30})
-		k.Hold()
-		if err := o.Force(&wire.Header{Kind: wire.KindReply}, make([]byte, n)); err != nil {
-			t.Fatal(err)
-		}
-		k.Release()
-		if left, long := o.queue.Len() > 0, n > maxFlush; left != long || long && o.next != byRun {
-			t.Errorf("%d bytes: left %v, due %v", n, left, o.next == byRun)
-		}
-		o.Close()
-		_ = c.Close()
+		overTCP(t, func(t *testing.T, k *socket.Cork, o *Outbox, _ net.Conn) {
+			k.Hold()
+			if err := o.Force(&wire.Header{Kind: wire.KindReply}, make([]byte, n)); err != nil {
+				t.Fatal(err)
+			}
+			k.Release()
+			queued, due := hasQueued(o), isDue(o)
+			if long := n > maxFlush; queued != long || long && !due {
+				t.Errorf("%d bytes: queued %v, due %v", n, queued, due)
+			}
+		})
 	}
 }
 
