@@ -69,7 +69,7 @@ const (
 	opFinished                   // three tasks at once, in the order of their ends
 	opStopChild                  // cancels a child with StopOnCancel that ignores all errors
 	opBranches                   // a pool of N-1 branches that share a sum, beside one that is undone
-	opOptions                    // a step or a batch with options: bad ones, a Timeout, or a Within that ends
+	opOptions                    // a step or a batch with options: bad ones, those that let it succeed, or a Within that ends
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled

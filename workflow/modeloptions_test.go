@@ -1,6 +1,7 @@
 package workflow_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -13,15 +14,24 @@ import (
 // This file has what the random programs need for the options of a call.
 
 var (
-	// stalling hangs in its first try, so it succeeds only with a Timeout and a Retry of its call.
+	// stalling hangs in its first try, so it succeeds only if its call has a Retry, and a Timeout or a Heartbeat.
 	stalling = intTask{Service: "flows", Name: "stalling", Retry: typed.Retry{Tries: 1}}
+	// relapsing needs so many tries that its pauses add up to days, unless its call has a Factor of 1.
+	relapsing = intTask{Service: "flows", Name: "relapsing", Retry: typed.Retry{For: typed.Forever, MaxPause: year}}
 	// unserved has no worker, and doomed fails each time.
 	unserved = intTask{Service: "flows", Name: "unserved"}
 	doomed   = intTask{Service: "flows", Name: "doomed", Retry: typed.Retry{For: typed.Forever}}
 )
 
 func optionParts() []workflow.Part {
-	return []workflow.Part{stalling.By(atFirst(hangs)), unserved.Remote(), doomed.By(alwaysFails)}
+	return []workflow.Part{stalling.By(atFirst(hangs)), relapsing.By(onRelapsing), unserved.Remote(), doomed.By(alwaysFails)}
+}
+
+func onRelapsing(_ context.Context, run typed.Run, n int) (int, error) {
+	if run.Attempt < 24 {
+		return 0, errNotYet
+	}
+	return n, nil
 }
 
 // drawnDouble is the task double, in two of three cases with options that must not change its result.
@@ -46,20 +56,27 @@ func (op operation) runWithOptions(w *workflow.Run, i int) (int, error) {
 		}
 		return 0, errors.Join(err, outcomes[0].Err, outcomes[1].Err)
 	}
+	succeed := func(task intTask) (int, error) {
+		n, err := do(task)
+		return op.unstamp(w, n, err)
+	}
 	began := w.Now()
 	var err error
-	switch op.N % 5 {
+	switch op.N % 7 {
 	case 0:
 		_, err = do(doomed.With(options{Timeout: -brief}))
 		return op.N, matches(err, ringcore.ErrBadRequest)
 	case 1:
-		n, err := do(stalling.With(options{Timeout: brief, Retry: typed.Retry{For: typed.Forever}}))
-		return op.unstamp(w, n, err)
+		return succeed(stalling.With(options{Timeout: brief, Retry: typed.Retry{For: typed.Forever}}))
 	case 2:
-		_, err = do(unserved.With(options{Within: brief}))
+		return succeed(stalling.With(options{Heartbeat: brief, Retry: typed.Retry{For: typed.Forever}}))
 	case 3:
-		_, err = do(doomed.With(options{Within: brief}))
+		return succeed(relapsing.With(options{Retry: typed.Retry{FirstPause: 50 * time.Millisecond, Factor: 1}}))
 	case 4:
+		_, err = do(unserved.With(options{Within: brief}))
+	case 5:
+		_, err = do(doomed.With(options{Within: brief}))
+	case 6:
 		err = workflow.Do(w, endless.With(options{Within: brief}), none{}).Err()
 	}
 	if err := matches(err, typed.ErrExpired); err != nil {
