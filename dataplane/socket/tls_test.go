@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -124,18 +126,41 @@ func TestPlainTextOnATLSListener(t *testing.T) {
 	}
 }
 
-func TestLastConnectionsNeedTLSToo(t *testing.T) {
-	ln, _ := listenTLS(t)
-	c, err := net.Dial("tcp", ln.Addr().String())
+// awaitBacklog waits until ln has a connection to accept. A dial may return a moment earlier.
+func awaitBacklog(t *testing.T, ln net.Listener) {
+	raw, err := ln.(*net.TCPListener).SyscallConn()
 	check(t, err)
-	c.Write([]byte("PING"))
-	c.Close()
-	for s := range socket.Last(ln) {
-		if got, err := io.ReadAll(s); err == nil || len(got) > 0 {
-			t.Errorf("read %q, %v", got, err)
+	check(t, raw.Control(func(fd uintptr) {
+		for {
+			_, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, -1)
+			if !errors.Is(err, unix.EINTR) {
+				return
+			}
 		}
-		s.Close()
-	}
+	}))
+	check(t, err)
+}
+
+func TestLastConnectionsNeedTLSToo(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) { // in real time, Last may give up before the first connection
+		ln, _ := listenTLS(t)
+		c, err := net.Dial("tcp", ln.Addr().String())
+		check(t, err)
+		c.Write([]byte("PING"))
+		c.Close()
+		awaitBacklog(t, ln.Listener)
+		accepted := 0
+		for s := range socket.Last(ln) {
+			accepted++
+			if got, err := io.ReadAll(s); err == nil || len(got) > 0 {
+				t.Errorf("read %q, %v", got, err)
+			}
+			s.Close()
+		}
+		if accepted != 1 {
+			t.Errorf("%d connections were accepted, want 1", accepted)
+		}
+	})
 }
 
 // pipeListener accepts a caller that sends input and then only reads.

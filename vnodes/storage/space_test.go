@@ -78,7 +78,10 @@ func TestFullDiskShortensLog(t *testing.T) {
 	storagetest.Until(t, "no old segment is kept", func() bool {
 		return d.log.SizeBetween(0, d.log.End()) == 0
 	})
-	if s := d.Stats(); s.Checkpoints == 0 || s.CheckpointTime == 0 || s.TableBytes != 0 || s.LogBytes != d.log.Size() {
+	storagetest.Until(t, "the stats have the log's size", func() bool { // the log may still be making its next segment
+		return d.Stats().LogBytes == d.log.Size()
+	})
+	if s := d.Stats(); s.Checkpoints == 0 || s.CheckpointTime == 0 || s.TableBytes != 0 {
 		t.Errorf("%+v", s)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden/hiddentest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
@@ -27,22 +28,24 @@ func (r *countingRunner) Yields(time.Duration) bool             { return false }
 
 func TestTimersOfOneInstantAreReadOnce(t *testing.T) {
 	testenv.Long(t)
-	const timers = 50 * calls.PerStep
-	h := hiddentest.New()
-	store := calls.Store{Tx: h.Tx(), Partitions: 8}
-	for i := range timers {
-		must(t, Set(store, hidden.Owner{Key: fmt.Append(nil, i)}, "", h.Clock, nil))
-	}
-	h.Scanned = 0
-	var s Step
-	r := new(countingRunner)
-	cursors := calls.Cursors{hidden.Queue: 1}
-	for len(cursors) > 0 {
-		must(t, s.RunDue(store, r, cursors, func(c *calls.Call) error { return store.Run(r, c) }))
-	}
-	if r.runs != timers || h.Scanned > timers*11/10 {
-		t.Errorf("%d of %d timers have run, after reading %d records", r.runs, timers, h.Scanned)
-	}
+	bubble.Run(t, func(t *testing.T) { // in real time, a busy machine would end steps early
+		const timers = 50 * calls.PerStep
+		h := hiddentest.New()
+		store := calls.Store{Tx: h.Tx(), Partitions: 8}
+		for i := range timers {
+			must(t, Set(store, hidden.Owner{Key: fmt.Append(nil, i)}, "", h.Clock, nil))
+		}
+		h.Scanned = 0
+		var s Step
+		r := new(countingRunner)
+		cursors := calls.Cursors{hidden.Queue: 1}
+		for len(cursors) > 0 {
+			must(t, s.RunDue(store, r, cursors, func(c *calls.Call) error { return store.Run(r, c) }))
+		}
+		if r.runs != timers || h.Scanned > timers*11/10 {
+			t.Errorf("%d of %d timers have run, after reading %d records", r.runs, timers, h.Scanned)
+		}
+	})
 }
 
 // A step does not read the chores of a deleted range, however many lie before the next call that is due.
