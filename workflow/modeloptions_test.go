@@ -50,7 +50,7 @@ func (op operation) runWithOptions(w *workflow.Run, i int) (int, error) {
 		if i%2 == 0 {
 			return workflow.Do(w, task, op.stamp(op.N)).Wait()
 		}
-		outcomes, err := workflow.Each(w, task, []int{op.stamp(op.N), op.stamp(op.N)}, workflow.Pace{AtOnce: 1 + op.N%2})
+		outcomes, err := workflow.Each(w, task, []int{op.stamp(op.N), op.stamp(op.N)}, workflow.Pace{AtOnce: 1 + i/2%2})
 		if outcomes[0].Err == nil && outcomes[1].Err == nil {
 			return outcomes[1].Value, err
 		}
@@ -88,7 +88,10 @@ func (op operation) runWithOptions(w *workflow.Run, i int) (int, error) {
 	return op.N, nil
 }
 
-// isOfIntendedExpiry reports whether a warning is about a batch of runWithOptions that is meant to fail.
-func isOfIntendedExpiry(warning string) bool {
-	return strings.Contains(warning, "ran out of tries") && (strings.Contains(warning, "(each unserved)") || strings.Contains(warning, "(each doomed)"))
+// isOfIntendedFailure reports whether a warning is about a batch of runWithOptions that is meant to fail, for good or at first.
+func isOfIntendedFailure(warning string) bool {
+	has := func(text string) bool { return strings.Contains(warning, text) }
+	expired := has("ran out of tries") && (has("(each unserved)") || has("(each doomed)"))
+	relapsed := has("has had only failures") && has("(each relapsing)")
+	return expired || relapsed
 }

@@ -227,7 +227,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		warnings = slices.DeleteFunc(warnings, isOfNamedTicket)
 		warnings = slices.DeleteFunc(warnings, isOfIntendedTimeout)
 		warnings = slices.DeleteFunc(warnings, isOfBatchWithLostWorker)
-		warnings = slices.DeleteFunc(warnings, isOfIntendedExpiry)
+		warnings = slices.DeleteFunc(warnings, isOfIntendedFailure)
 		for _, x := range again {
 			warnings = slices.DeleteFunc(warnings, x.isWarnedOfLateSignal)
 		}

@@ -188,7 +188,10 @@ func TestReleaseWrites(t *testing.T) {
 		send(1) // nobody runs o
 		receive()
 		for !isDue(o) { // until the other side takes no more
-			send(10)
+			send(maxFlush / len(body))
+		}
+		if hasQueued(o) {
+			t.Fatal("the last Release has not begun to write")
 		}
 		send(1)
 		var writer sync.WaitGroup
