@@ -2,6 +2,7 @@ package data
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -130,6 +131,44 @@ func TestReplicasChangeWhileAServiceServes(t *testing.T) {
 				c.AwaitRecords("s", 32*n)
 			}
 		})
+	}
+}
+
+// The old owners of some slots still have their copies. They delete those only when the replicas confirm that they serve,
+// which one that is about to be given up does not.
+func TestReplicasFallRightAfterAJoin(t *testing.T) {
+	t.Parallel()
+	const keys = 32
+	for mode, services := range map[string][]vnodes.Service{"exact": service(3, sequence{}), "leaderless": service(3, testcluster.Highest{})} {
+		for _, replicas := range []int{1, 2} {
+			subStory(t, fmt.Sprint(mode, " to ", replicas), 3, node.Config{Services: services}, func(t *testing.T, c *cluster) {
+				testcluster.ForEach(t, keys, func(k int) error {
+					_, err := c.Node(0).Command(t.Context(), "s", wire.Call{Key: []byte(testcluster.Key(k)), Body: []byte("1")})
+					return err
+				})
+				var confirms atomic.Bool
+				c.Join(func(s *testcluster.Spec) {
+					s.Failpoint = func(p wire.Failpoint) error {
+						if p == wire.TargetConfirming && !confirms.Load() {
+							return errors.New("not yet")
+						}
+						return nil
+					}
+				})
+				c.Settle()
+				c.Change(admin.ChangeRequest{Kind: "set", Service: "s", Replicas: &replicas})
+				confirms.Store(true)
+				c.Settle()
+				c.AwaitRecords("s", keys*replicas)
+				testcluster.ForEach(t, keys, func(k int) error {
+					got, err := c.Node(k%4).Query(t.Context(), "s", wire.Call{Key: []byte(testcluster.Key(k))})
+					if err == nil && string(got) != "1" {
+						err = fmt.Errorf("read %q", got)
+					}
+					return err
+				})
+			})
+		}
 	}
 }
 

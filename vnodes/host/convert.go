@@ -113,10 +113,11 @@ func (m *Manager) planConversion(svc *service.Service, r *ring.Ring) *conversion
 // convert converts one slot. A lost slot has nothing to convert: it is rebuilt from the others.
 func (m *Manager) convert(ctx context.Context, c *conversion, p ring.Partition) error {
 	state, place := m.slots.State(c.svc.Slot(p)), c.ring.Place(p, m.env.Node)
+	count := c.svc.Count(c.ring)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case c.svc.Count(c.ring).Falling() && !c.svc.PlacedOn(c.ring, p, m.env.Node):
+	case count.Old > count.N && !c.svc.PlacedOn(c.ring, p, m.env.Node):
 		return m.forgetLog(c, p)
 	case place < 0, place >= c.svc.Staying(c.ring), c.svc.Replicas(c.ring) == 1, state.Lost != "":
 		return nil
@@ -149,6 +150,9 @@ func (m *Manager) convert(ctx context.Context, c *conversion, p ring.Partition) 
 
 // forgetLog deletes the log of a slot that was given up, once the cleaner has deleted its records. The log may
 // have a higher term than those that stay, and would win an election if the count rose again.
+//
+// It belongs to the second stage of a fall. In the first, the cleaner cannot delete what an earlier handoff has left here: it
+// needs the confirmation of each replica, and those that are about to be given up refuse it.
 func (m *Manager) forgetLog(c *conversion, p ring.Partition) error {
 	m.slots.Ownership.Lock()
 	defer m.slots.Ownership.Unlock()

@@ -228,10 +228,22 @@ func atRest(ctx context.Context, n *node.Node, running []*node.Node, epoch ring.
 		return nil // what needs those that are down cannot move
 	case up >= 3 && voters < 3:
 		return fmt.Errorf("only %d nodes are raft voters", voters)
+	case st.Ring.Policy.Resizing():
+		return fmt.Errorf("a service's replicas are still changing, and %v have not converted their slots", unconverted(st))
 	case st.Epoch < epoch || !st.Settled():
 		return fmt.Errorf("epoch %d of %d, %d transfers are under way", st.Epoch, epoch, len(st.Transfers))
 	}
 	return nil
+}
+
+// unconverted names the nodes for which a conversion waits.
+func unconverted(st *metadata.State) (names []string) {
+	for _, m := range st.Members {
+		if st.Ring.Policy.Pending[m.ID] != 0 {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // outdatedCapabilities names the nodes that have restarted with other capabilities than st lists.
