@@ -165,6 +165,33 @@ func recoverOn(t *testing.T, c *testcluster.Cluster, n *node.Node, acceptLoss bo
 	return err
 }
 
+// A node serves nothing while it waits for its undecided writes, so it must wait for those of all partitions at once.
+func TestNodeWithUndecidedWritesFollowsARecoverySoon(t *testing.T) {
+	story(t, 3, node.Config{Partitions: 32}, func(t *testing.T, c *testcluster.Cluster) {
+		const keys = 200
+		n1, n2, n3 := c.Node(0), c.Node(1), c.Node(2)
+		c.Fill(keys, "v")
+		c.Isolate(n3) // before it has learnt that the last writes are committed
+		c.Stop(n1)
+		c.Kill(n2)
+		_, err := node.Recover(t.Context(), node.Env{Network: c.Machine(n1).Start()}, c.Dir(n1), true, false)
+		c.Must(err)
+		c.Heal()
+		n1 = c.Restart(n1)
+		began := time.Now()
+		await(t, "n3 follows", func() bool {
+			p := n3.Parts()
+			return p != nil && p.Meta.State().Generation() == state(n1).Generation()
+		})
+		if took := time.Since(began); took > 8*time.Second {
+			t.Errorf("n3 has followed after %v", took)
+		}
+		c.Restart(n2)
+		c.Settle()
+		c.WantFilled(keys, "v", n3)
+	})
+}
+
 // A node whose join is only staged is away while the plan is cleared and the cluster recovered. It hears of both at once.
 func TestClearedJoinerGoesHomeAfterARecovery(t *testing.T) {
 	story(t, 2, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {

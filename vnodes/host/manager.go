@@ -188,12 +188,16 @@ func (m *Manager) Freeze(on bool) {
 	if !on {
 		return
 	}
+	var all sync.WaitGroup // each vnode that has no leader waits for seconds
 	for _, v := range m.slots.WithFallbacks() {
-		if v.Drain() {
-			_ = exact.AwaitLogged(m.env.Ctx, v) // without a leader nothing was acknowledged
-			_ = v.Store.Sync()                  // a failure reaches the writers
-		}
+		all.Go(func() {
+			if v.Drain() {
+				_ = exact.AwaitLogged(m.env.Ctx, v) // without a leader nothing was acknowledged
+				_ = v.Store.Sync()                  // a failure reaches the writers
+			}
+		})
 	}
+	all.Wait()
 }
 
 // Retire stops taking hints for other nodes, because this node is about to leave.
