@@ -150,7 +150,9 @@ func (cl *cleaner) rescueOnlyCopy(ctx context.Context, svc *service.Service, r *
 // rescueLeftBehind merges a file that no session has handed over into the current replicas. Older versions
 // left such files when they moved a slot while its service was idle, and they may be the only copies.
 func (cl *cleaner) rescueLeftBehind(ctx context.Context, svc *service.Service, r *ring.Ring, p ring.Partition, notes []journal.SessionNote) error {
-	if !cl.HadFile(svc, p) || svc.Count(r).Changing() {
+	place := r.Place(p, cl.Node)
+	givenUp := place >= 0 && place < svc.Count(r).Old // by a fall of the count, after the slots that stay have caught up
+	if givenUp || !cl.HadFile(svc, p) {
 		return nil
 	}
 	handedOver := func(n journal.SessionNote) bool {

@@ -1,6 +1,7 @@
 package handoff_test
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -124,6 +125,31 @@ func TestRecordsThatAMoveLeftBehindAreHandedOver(t *testing.T) {
 		a.Start()
 		w.Settled()
 		b.Filled(p, 20)
+	})
+}
+
+// Unlike the file of a slot that the fall gives up, this one may be the only copy.
+func TestRecordsThatAMoveLeftBehindAreHandedOverWhileReplicasFall(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		w := hosttest.NewWorld(t, 3, 2)
+		const p = 6
+		a, successor := w.Node(1), w.Node(3)
+		a.Fill(p, 20)
+		a.Stop()
+		successor.Stop()
+		moved := w.End(w.Begin(hosttest.Move(p, 0, 1, 3)).ID, true)
+		lowered := w.Commit(func(s *hosttest.State) error {
+			s.Ring = s.Ring.Fence(false)
+			s.Ring.Policy.Services = map[string]ring.Count{"kv": {N: 1, Old: 2}}
+			return nil
+		})
+		if err := errors.Join(moved, lowered); err != nil {
+			t.Fatal(err)
+		}
+		successor.Start()
+		a.Start()
+		w.Until("the old owner has cleaned up", func() bool { return len(a.Host.Load().Env.Journal.Files()) == 0 })
+		successor.Filled(p, 20)
 	})
 }
 
