@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -142,10 +143,7 @@ func TestReplicasFallRightAfterAJoin(t *testing.T) {
 	for mode, services := range map[string][]vnodes.Service{"exact": service(3, sequence{}), "leaderless": service(3, testcluster.Highest{})} {
 		for _, replicas := range []int{1, 2} {
 			subStory(t, fmt.Sprint(mode, " to ", replicas), 3, node.Config{Services: services}, func(t *testing.T, c *cluster) {
-				testcluster.ForEach(t, keys, func(k int) error {
-					_, err := c.Node(0).Command(t.Context(), "s", wire.Call{Key: []byte(testcluster.Key(k)), Body: []byte("1")})
-					return err
-				})
+				writeOnes(t, c, keys)
 				var confirms atomic.Bool
 				c.Join(func(s *testcluster.Spec) {
 					s.Failpoint = func(p wire.Failpoint) error {
@@ -160,16 +158,50 @@ func TestReplicasFallRightAfterAJoin(t *testing.T) {
 				confirms.Store(true)
 				c.Settle()
 				c.AwaitRecords("s", keys*replicas)
-				testcluster.ForEach(t, keys, func(k int) error {
-					got, err := c.Node(k%4).Query(t.Context(), "s", wire.Call{Key: []byte(testcluster.Key(k))})
-					if err == nil && string(got) != "1" {
-						err = fmt.Errorf("read %q", got)
-					}
-					return err
-				})
+				wantOnes(t, c, keys)
 			})
 		}
 	}
+}
+
+// The damaged slots are rebuilt while the others still count as replicas.
+func TestReplicasFallToADamagedOne(t *testing.T) {
+	t.Parallel()
+	const keys = 32
+	for name, damage := range map[string]func(string) error{"garbled": garble, "deleted": os.Remove} {
+		subStory(t, name, 3, node.Config{Services: service(3, sequence{})}, func(t *testing.T, c *cluster) {
+			writeOnes(t, c, keys)
+			damaged := c.Node(1)
+			c.AwaitApplied(damaged)
+			c.Stop(damaged)
+			harm(t, c.Dir(damaged), "s/p*.bolt", damage)
+			c.Restart(damaged)
+			c.Change(admin.ChangeRequest{Kind: "set", Service: "s", Replicas: new(1)})
+			c.Settle()
+			c.AwaitRecords("s", keys)
+			wantOnes(t, c, keys)
+		})
+	}
+}
+
+// writeOnes writes "1" to so many keys of the service "s".
+func writeOnes(t *testing.T, c *cluster, keys int) {
+	testcluster.ForEach(t, keys, func(k int) error {
+		_, err := c.Node(0).Command(t.Context(), "s", wire.Call{Key: []byte(testcluster.Key(k)), Body: []byte("1")})
+		return err
+	})
+}
+
+// wantOnes reads what writeOnes has written, through all nodes in turn.
+func wantOnes(t *testing.T, c *cluster, keys int) {
+	nodes := c.Nodes()
+	testcluster.ForEach(t, keys, func(k int) error {
+		got, err := nodes[k%len(nodes)].Query(t.Context(), "s", wire.Call{Key: []byte(testcluster.Key(k))})
+		if err == nil && string(got) != "1" {
+			err = fmt.Errorf("read %q", got)
+		}
+		return err
+	})
 }
 
 // The only copy of a write is a hint, which reaches the owner after the new slots have asked for its records.

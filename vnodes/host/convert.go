@@ -74,7 +74,37 @@ func (m *Manager) convertAll(ctx context.Context, r *ring.Ring) error {
 			})
 		}
 	}
-	return slots.Wait()
+	if err := slots.Wait(); err != nil {
+		return err
+	}
+	return m.checkStaying(r)
+}
+
+// checkStaying keeps a fall of a replica count in its first stage while a slot that stays is lost or damaged. The second stage
+// takes the replicas away from which it could be rebuilt.
+func (m *Manager) checkStaying(r *ring.Ring) error {
+	for _, svc := range m.env.Services {
+		staying := svc.Count(r).Next
+		if staying == 0 {
+			continue
+		}
+		for p := range ring.Partition(r.Q()) {
+			place := r.Place(p, m.env.Node)
+			if place >= 0 && place < staying && !m.isWhole(svc, p) {
+				return fmt.Errorf("partition %d of service %s: the slot is not rebuilt yet", p, svc.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// isWhole reports whether nothing is known to be wrong with the records of a slot.
+func (m *Manager) isWhole(svc *service.Service, p ring.Partition) bool {
+	if v := m.slots.Get(svc, p); v != nil && v.Check() != nil { // the state learns of that a moment later
+		return false
+	}
+	state := m.slots.State(svc.Slot(p))
+	return state.Lost == "" && state.Stage == slot.Intact
 }
 
 // planConversion returns what r's policy asks of svc on this node.

@@ -188,7 +188,7 @@ func (m *Manager) Freeze(on bool) {
 	if !on {
 		return
 	}
-	var all sync.WaitGroup // each vnode that has no leader waits for seconds
+	var all sync.WaitGroup // a vnode with undecided writes and no leader waits for seconds
 	for _, v := range m.slots.WithFallbacks() {
 		all.Go(func() {
 			if v.Drain() {
