@@ -164,23 +164,25 @@ func TestReplicasFallRightAfterAJoin(t *testing.T) {
 	}
 }
 
-// The damaged slots are rebuilt while the others still count as replicas.
+// If only one replica stays, its damaged slots must be rebuilt while the others still count.
 func TestReplicasFallToADamagedOne(t *testing.T) {
 	t.Parallel()
 	const keys = 32
 	for name, damage := range map[string]func(string) error{"garbled": garble, "deleted": os.Remove} {
-		subStory(t, name, 3, node.Config{Services: service(3, sequence{})}, func(t *testing.T, c *cluster) {
-			writeOnes(t, c, keys)
-			damaged := c.Node(1)
-			c.AwaitApplied(damaged)
-			c.Stop(damaged)
-			harm(t, c.Dir(damaged), "s/p*.bolt", damage)
-			c.Restart(damaged)
-			c.Change(admin.ChangeRequest{Kind: "set", Service: "s", Replicas: new(1)})
-			c.Settle()
-			c.AwaitRecords("s", keys)
-			wantOnes(t, c, keys)
-		})
+		for _, replicas := range []int{1, 2} {
+			subStory(t, fmt.Sprint(name, " to ", replicas), 3, node.Config{Services: service(3, sequence{})}, func(t *testing.T, c *cluster) {
+				writeOnes(t, c, keys)
+				damaged := c.Node(1)
+				c.AwaitApplied(damaged)
+				c.Stop(damaged)
+				harm(t, c.Dir(damaged), "s/p*.bolt", damage)
+				c.Restart(damaged)
+				c.Change(admin.ChangeRequest{Kind: "set", Service: "s", Replicas: &replicas})
+				c.Settle()
+				c.AwaitRecords("s", keys*replicas)
+				wantOnes(t, c, keys)
+			})
+		}
 	}
 }
 

@@ -77,20 +77,18 @@ func (m *Manager) convertAll(ctx context.Context, r *ring.Ring) error {
 	if err := slots.Wait(); err != nil {
 		return err
 	}
-	return m.checkStaying(r)
+	return m.checkLastReplicas(r)
 }
 
-// checkStaying keeps a fall of a replica count in its first stage while a slot that stays is lost or damaged. The second stage
-// takes the replicas away from which it could be rebuilt.
-func (m *Manager) checkStaying(r *ring.Ring) error {
+// checkLastReplicas keeps a fall to one replica in its first stage while the slot that stays is lost or damaged. After that
+// stage, nothing is left to rebuild it from. Other falls go on, since they may free the room that a rebuild needs.
+func (m *Manager) checkLastReplicas(r *ring.Ring) error {
 	for _, svc := range m.env.Services {
-		staying := svc.Count(r).Next
-		if staying == 0 {
+		if svc.Count(r).Next != 1 {
 			continue
 		}
 		for p := range ring.Partition(r.Q()) {
-			place := r.Place(p, m.env.Node)
-			if place >= 0 && place < staying && !m.isWhole(svc, p) {
+			if r.Place(p, m.env.Node) == 0 && !m.isWhole(svc, p) {
 				return fmt.Errorf("partition %d of service %s: the slot is not rebuilt yet", p, svc.Name)
 			}
 		}
