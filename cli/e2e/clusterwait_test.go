@@ -1,17 +1,14 @@
 package e2e
 
 import (
-	"errors"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -67,35 +64,27 @@ func TestProgressOfAChange(t *testing.T) {
 	}
 }
 
+// A fall in a service's replicas has no transfers.
 func TestWaitForTheReplicasOfAService(t *testing.T) {
-	cfg := node.Config{Partitions: 8, Services: []vnodes.Service{testcluster.Service("s", 1, testcluster.Highest{})}}
-	var refusePulls atomic.Bool
-	failing := func(s *testcluster.Spec) {
-		s.Failpoint = func(p wire.Failpoint) error {
-			if p == wire.PullAsked && refusePulls.Load() {
-				return errors.New("not now")
-			}
-			return nil
-		}
-	}
+	cfg := node.Config{Partitions: 8, Services: []vnodes.Service{testcluster.Service("s", 3, testcluster.Highest{})}}
 	simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster, rc operator) {
-		for _, replicas := range []string{"replicas=3", "replicas=1"} {
-			rc.ok("service", "set", "s", replicas)
-			rc.ok("cluster", "commit", "--wait")
-			var services []admin.ServiceView
-			rc.json(&services, "service", "list")
-			if slices.ContainsFunc(services, func(s admin.ServiceView) bool { return len(s.Waiting) > 0 }) {
-				t.Errorf("after %s and --wait: %+v", replicas, services)
-			}
+		rc.ok("service", "set", "s", "replicas=2")
+		rc.ok("cluster", "commit", "--wait")
+		var services []admin.ServiceView
+		rc.json(&services, "service", "list")
+		if slices.ContainsFunc(services, func(s admin.ServiceView) bool { return len(s.Waiting) > 0 }) {
+			t.Errorf("after --wait: %+v", services)
 		}
 
-		rc.ok("service", "set", "s", "replicas=2")
-		refusePulls.Store(true)
-		_, said, code := rc.run("cluster", "commit", "--wait", "--wait-timeout", "4s")
-		if err := testcluster.Mentions(said, "the replicas of service s still change after 4s", "waiting for n"); code != base.ExitTimeout || err != nil {
-			t.Errorf("while the new replicas get no records: exit %d: %s", code, said)
+		rc.ok("service", "set", "s", "replicas=1", "--commit")
+		slow := c.Named("n3")
+		c.Pause(slow)
+		rc.ok("service", "set", "s", "unknown-fields=warn")
+		_, said, code := rc.run("cluster", "commit", "--wait", "--wait-timeout", "10s")
+		if code != base.ExitTimeout || !regexp.MustCompile(`service s waits for .*n3`).MatchString(said) {
+			t.Errorf("while an earlier change waits for a node: exit %d: %s", code, said)
 		}
-		refusePulls.Store(false)
+		c.Resume(slow)
 		c.Settle()
-	}, failing)
+	})
 }

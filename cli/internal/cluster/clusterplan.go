@@ -137,7 +137,7 @@ current plan is applied and its warnings are printed. A plan that loses data req
 				return err
 			}
 			if wait {
-				if err := a.waitApplied(ctx, api, staged.Changes, limit); err != nil {
+				if err := a.waitSettled(ctx, api, limit); err != nil {
 					return err
 				}
 			}

@@ -5,89 +5,41 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/metadata"
 )
 
-// waitApplied returns when the committed changes are complete, and reports progress on stderr until then. No partition
-// moves while a service's replicas change, so it waits for those first.
-func (a *app) waitApplied(ctx context.Context, api *base.APIClient, changes []admin.PlanChange, limit time.Duration) error {
+// waitSettled returns when no change is under way any more, and reports progress on stderr until then.
+func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	defer base.Redraw(a.Err, "")
-	for _, change := range changes {
-		if change.Kind != string(metadata.ChangeService) {
-			continue
-		}
-		if err := a.waitReplicas(ctx, api, change.Service, limit); err != nil {
-			return err
-		}
-	}
-	return a.waitSettled(ctx, api, limit)
-}
-
-// waitReplicas returns when all members have finished the change of a service's replicas. limit is the time that ctx has had.
-func (a *app) waitReplicas(ctx context.Context, api *base.APIClient, service string, limit time.Duration) error {
-	tell, _ := a.ProgressPrinter()
-	tick := time.NewTicker(base.WatchEvery)
-	defer tick.Stop()
-	var waitedFor []string
-	for {
-		waiting, err := membersChanging(ctx, api, service)
-		switch {
-		case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-			return base.Failf(base.ExitTimeout, "see ringcore service list", "committed, and the replicas of service %s still change after %s", service, limit)
-		case err != nil || len(waiting) == 0:
-			return err
-		case !slices.Equal(waiting, waitedFor):
-			waitedFor = waiting
-			tell(fmt.Sprintf("the replicas of service %s change; waiting for %s", service, strings.Join(waiting, ", ")))
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done(): // the next request reports it
-		}
-	}
-}
-
-// membersChanging names the members that have not finished a change of the service.
-func membersChanging(ctx context.Context, api *base.APIClient, service string) ([]string, error) {
-	var services []admin.ServiceView
-	if err := api.Get(ctx, "/v1/services", nil, &services); err != nil {
-		return nil, err
-	}
-	for _, s := range services {
-		if s.Name == service && !s.Removed {
-			return s.Waiting, nil
-		}
-	}
-	return nil, nil
-}
-
-// waitSettled returns when nothing moves any more. limit is the time that ctx has had.
-func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.Duration) error {
 	tell, every := a.ProgressPrinter()
+	defer base.Redraw(a.Err, "")
 	tick := time.NewTicker(base.WatchEvery)
 	defer tick.Stop()
 	waitedFor := ""
 	for look := 0; ; look++ {
 		view, err := transfers(ctx, api)
 		change := cmp.Or(view.Change, &admin.ChangeProgress{})
+		moving := len(view.Active)+view.Waiting > 0
 		switch {
 		case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-			return base.Failf(base.ExitTimeout, "see ringcore transfers", "committed, and partitions still move after %s", limit)
+			return base.Failf(base.ExitTimeout, "see ringcore transfers and ringcore service list", "committed, and the change is not complete after %s", limit)
 		case err == nil && view.Resize != nil:
 			if waits := strings.Join(view.Resize.Waits, "; "); look < 3 || waits != waitedFor || look%int(every/base.WatchEvery) == 0 {
 				waitedFor = waits
 				tell(transfersLine(&view))
 			}
-		case err != nil || len(view.Active)+view.Waiting == 0:
+		case err != nil || !moving && view.Change == nil:
 			return err
+		case !moving: // a service's replicas change, or the leader has yet to end the change
+			if line := replicasLine(ctx, api); line != waitedFor {
+				waitedFor = line
+				tell(line)
+			}
 		case look < 3 || change.WaitsFor != waitedFor || look%int(every/base.WatchEvery) == 0: // a log gets an early estimate too
 			line := transfersLine(&view)
 			waitedFor = change.WaitsFor
@@ -108,6 +60,19 @@ func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.D
 		case <-ctx.Done(): // the next request reports it
 		}
 	}
+}
+
+// replicasLine names the members that a change of services' replicas waits for.
+func replicasLine(ctx context.Context, api *base.APIClient) string {
+	var services []admin.ServiceView
+	_ = api.Get(ctx, "/v1/services", nil, &services) // the line is only shorter
+	line := "no partition moves"
+	for _, s := range services {
+		if len(s.Waiting) > 0 {
+			line += fmt.Sprintf("; service %s waits for %s", s.Name, strings.Join(s.Waiting, ", "))
+		}
+	}
+	return line
 }
 
 // blockedBy names the node that the transfers wait for, if none of them is active. Older nodes
