@@ -167,7 +167,10 @@ func commandRuns(s *scene) {
 		{Fate{Fails: true}, []string{"retry", "kill", "free"}},
 	} {
 		key := s.newName("run")
-		s.post(fmt.Sprintf("/v1/services/%s/%s/%s", flow.Service, flow.Name, key), script.fate)
+		s.do("start "+key, func(at *node.Node) error {
+			err := s.posting(fmt.Sprintf("/v1/services/%s/%s/%s", flow.Service, flow.Name, key), script.fate)(at)
+			return unless(err, ringcore.ErrConflict)
+		})
 		for _, command := range script.commands {
 			s.then(func() { time.Sleep(time.Second) })
 			s.do(command+" "+key, func(at *node.Node) error {
