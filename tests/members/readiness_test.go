@@ -1,10 +1,13 @@
 package members
 
 import (
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
@@ -86,6 +89,45 @@ func TestNodeWithoutItsRecordsIsNotReady(t *testing.T) {
 				}
 				c.WantFilled(50, "v")
 			})
+		})
+	}
+}
+
+// A node cannot wait for a member that lacks the service, as after a partial rollback. It must still copy from the other, and
+// pass its copy on.
+func TestRolloutInMemoryKeepsAServiceThatAMemberLacks(t *testing.T) {
+	for kind := range vnodeKinds {
+		t.Run(kind, func(t *testing.T) {
+			var pullsFail atomic.Bool
+			failing := func(s *testcluster.Spec) {
+				s.Failpoint = func(p wire.Failpoint) error {
+					if p == wire.PullChunk && pullsFail.Load() {
+						return errors.New("not now")
+					}
+					return nil
+				}
+			}
+			story(t, 3, node.Config{Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster) {
+				rollOut := func(name string, services testcluster.Option) {
+					restarted := c.Restart(c.Named(name), services)
+					testcluster.Eventually(t, name+" is ready", func() error { return readiness(restarted) })
+				}
+				writeMemos(t, c.Node(0), "1")
+				rollOut("n3", noServices)
+
+				pullsFail.Store(true)
+				n1 := c.Restart(c.Named("n1"))
+				isReady := func() error { return readiness(n1) }
+				if testcluster.TryWithin(t, 15*time.Second, "n1 is ready", isReady) == nil {
+					t.Error("n1 is ready without its records")
+				}
+				pullsFail.Store(false)
+				testcluster.Eventually(t, "n1 is ready", isReady)
+
+				rollOut("n2", memos(kind, 3))
+				rollOut("n3", memos(kind, 3))
+				wantMemos(t, n1, "1")
+			}, memos(kind, 3), failing)
 		})
 	}
 }

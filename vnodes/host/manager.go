@@ -46,7 +46,7 @@ type Manager struct {
 	rounds   *cut.Part
 
 	started time.Time
-	lacked  *sync.Map   // by service.VnodeID, the recovering slots whose service a replica has lacked; see awaitsReplicas
+	lacked  *sync.Map   // by service.VnodeID, the rejoining slots whose service a replica has lacked; see awaitsEntries
 	frozen  atomic.Bool // see Freeze
 	idle    *idleFiles
 }

@@ -231,26 +231,26 @@ func (m *Manager) silent() (all []SilentSlots) {
 func (m *Manager) Recovering() (slots int) {
 	waiting := make(map[service.VnodeID]bool)
 	for id, s := range m.slots.Matching(func(s slot.State) bool { return s.Emptied || s.Waits }) {
-		if s.Emptied && m.awaitsReplicas(id) || !s.Emptied && m.hints.SinceRestart(id) {
+		if s.Emptied && !s.Stalled || !s.Emptied && m.hints.SinceRestart(id) {
 			waiting[id] = true
 		}
 	}
 	for _, id := range m.groups.RejoiningSlots() {
-		if m.awaitsReplicas(id) {
+		if m.awaitsEntries(id) {
 			waiting[id] = true
 		}
 	}
 	return len(waiting)
 }
 
-// awaitsReplicas reports whether a rollout must wait for a slot that recovers from the other replicas.
+// awaitsEntries reports whether a rollout must wait for a slot that gets log entries from the other replicas.
 //
 // With disks, it waits only if that helps: if the slot has a leader, or all replicas are up and run its service.
 //
 // With memory storage, it also waits for a replica that is down, since the next restarts would erase the remaining copies. It
 // cannot wait for one that lacks the service, which only the rollout can change. That exception lasts until this node restarts.
 // Otherwise all nodes would become unready when the service reaches the last one.
-func (m *Manager) awaitsReplicas(id service.VnodeID) bool {
+func (m *Manager) awaitsEntries(id service.VnodeID) bool {
 	cfg, r := &m.env.Config, m.slots.Ring()
 	replicas := r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r))
 	someLack := slices.ContainsFunc(replicas, func(x ring.Replica) bool { return cfg.Registry.Lacks(x.Node, id.Service) })

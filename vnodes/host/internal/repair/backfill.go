@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,10 @@ type backfill struct {
 // fillsAtOnce limits the emptied and forced slots that are filled concurrently.
 const fillsAtOnce = 4
 
-var errNoRing = errors.New("no ring is in force yet")
+var (
+	errNoRing       = errors.New("no ring is in force yet")
+	errLacksService = errors.New("a replica's node does not run the service")
+)
 
 // FillAdded fills the slots that d's session adds.
 func (bf *backfill) FillAdded(ctx context.Context, d *transfer.Job, services []*service.Service) error {
@@ -84,7 +88,7 @@ func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
 	for id, s := range bf.Slots.Matching(func(s slot.State) bool { return s.Emptied || s.Forced }) {
 		svc := bf.Services[id.Service]
 		if s.Emptied && fills[id] == nil {
-			fills[id] = bf.newFill(svc, id.Partition, skipIncomplete)
+			fills[id] = bf.newFill(svc, id.Partition, tryIncomplete)
 		}
 		emptied := fills[id]
 		slots.Go(func() (err error) {
@@ -107,6 +111,9 @@ func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
 
 // fillEmptied fills a slot after a restart with memory storage, and lets it serve. A slot that the ring has taken
 // from this node is not filled. If the ring gives it back, it gets its records like any new slot.
+//
+// While a replica's node lacks the service, the slot takes the records of the others, but does not serve. A rollout goes on from
+// there, so such a slot can come to hold the only copy. Emptied slots therefore merge each other's records too.
 func (bf *backfill) fillEmptied(f *fill) error {
 	id := f.svc.Slot(f.p)
 	r := bf.Slots.Ring()
@@ -114,11 +121,20 @@ func (bf *backfill) fillEmptied(f *fill) error {
 		return errNoRing
 	}
 	if f.svc.PlacedOn(r, f.p, bf.Node) {
-		if err := f.run(bf.Ctx, transfer.NewJob(bf.Env, bf.session(id), "fill"), f.svc.Voters(r, f.p)); err != nil {
+		voters := f.svc.Voters(r, f.p)
+		running := slices.DeleteFunc(slices.Clone(voters), func(x ring.Replica) bool { return bf.Config.Registry.Lacks(x.Node, id.Service) })
+		if err := f.run(bf.Ctx, transfer.NewJob(bf.Env, bf.session(id), "fill"), running); err != nil {
 			return err
 		}
+		if len(running) < len(voters) {
+			bf.Slots.Update(id, func(s *slot.State) { s.Stalled = true })
+			return errLacksService
+		}
 	}
-	bf.Slots.Update(id, func(s *slot.State) { s.Emptied = false })
+	bf.Slots.Update(id, func(s *slot.State) {
+		s.Emptied = false
+		s.Stalled = false
+	})
 	bf.Slots.RefreshGate(f.svc, f.p)
 	return nil
 }

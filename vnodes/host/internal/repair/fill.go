@@ -50,7 +50,7 @@ type incomplete int
 
 const (
 	awaitIncomplete incomplete = iota // fail, to be tried again
-	skipIncomplete                    // it has nothing that the others lack
+	tryIncomplete                     // take what it has, unless it refuses that
 	mergeIncomplete                   // take what it has
 )
 
@@ -87,7 +87,7 @@ func (f *fill) mergeAll(ctx context.Context, replicas []ring.Replica) (missing e
 			continue
 		}
 		_, err := f.mergeDifferences(ctx, x.Node)
-		if err != nil && (f.incomplete != skipIncomplete || !notReadable(err)) {
+		if err != nil && (f.incomplete != tryIncomplete || !notReadable(err)) {
 			missing = fmt.Errorf("from %s: %w", x.Node, err)
 			continue
 		}
@@ -166,7 +166,7 @@ func (f *fill) pullAll(ctx context.Context, node ring.NodeID, take func(*wire.Fr
 // mergeDifferences merges the records of node's replica that the slot may lack. whole is false if that is catching
 // up itself.
 func (f *fill) mergeDifferences(ctx context.Context, node ring.NodeID) (whole bool, err error) {
-	partial := f.incomplete == mergeIncomplete
+	partial := f.incomplete != awaitIncomplete
 	merge := func(_ *wire.Frame, writes []storage.Write) error {
 		return mergeTrusted(f.Env, f.v, slot.FromReplica, writes)
 	}
