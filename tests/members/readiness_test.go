@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func readiness(n *node.Node) error {
@@ -107,13 +108,9 @@ func TestRolloutInMemoryKeepsAServiceThatAMemberLacks(t *testing.T) {
 					return nil
 				}
 			}
-			story(t, 3, node.Config{Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster) {
-				rollOut := func(name string, services testcluster.Option) {
-					restarted := c.Restart(c.Named(name), services)
-					testcluster.Eventually(t, name+" is ready", func() error { return readiness(restarted) })
-				}
+			story(t, 3, node.Config{Partitions: 16, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster) {
 				writeMemos(t, c.Node(0), "1")
-				rollOut("n3", noServices)
+				restartUntilReady(t, c, "n3", noServices)
 
 				pullsFail.Store(true)
 				n1 := c.Restart(c.Named("n1"))
@@ -122,12 +119,33 @@ func TestRolloutInMemoryKeepsAServiceThatAMemberLacks(t *testing.T) {
 					t.Error("n1 is ready without its records")
 				}
 				pullsFail.Store(false)
-				testcluster.Eventually(t, "n1 is ready", isReady)
+				testcluster.Within(t, 5*time.Second, "n1 is ready", isReady)
 
-				rollOut("n2", memos(kind, 3))
-				rollOut("n3", memos(kind, 3))
+				restartUntilReady(t, c, "n2", memos(kind, 3))
+				restartUntilReady(t, c, "n3", memos(kind, 3))
 				wantMemos(t, n1, "1")
 			}, memos(kind, 3), failing)
 		})
 	}
+}
+
+// The first node to restart misses the writes that the others commit while it waits for the service.
+func TestRolloutInMemoryKeepsWritesOfTheOtherReplicas(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	story(t, 5, node.Config{Replicas: 5, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster) {
+		writeMemos(t, c.Node(0), "1")
+		restartUntilReady(t, c, "n5", noServices)
+		restartUntilReady(t, c, "n1", memos("exact", 5))
+		writeMemos(t, c.Named("n2"), "2")
+		for _, name := range []string{"n2", "n3", "n4", "n5"} {
+			restartUntilReady(t, c, name, memos("exact", 5))
+		}
+		wantMemos(t, c.Named("n1"), "2")
+	}, memos("exact", 5))
+}
+
+func restartUntilReady(t *testing.T, c *testcluster.Cluster, name string, services testcluster.Option) {
+	t.Helper()
+	restarted := c.Restart(c.Named(name), services)
+	testcluster.Eventually(t, name+" is ready", func() error { return readiness(restarted) })
 }

@@ -112,7 +112,8 @@ func (gs *Groups) Applied(ctx context.Context, v *slot.Vnode) (m consensus.Mark)
 // unknown, or that the copy has failed. A voter then fetches all records from its leader, which may need this voter for
 // a majority.
 func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Partition, m consensus.Mark) {
-	voter := slices.ContainsFunc(svc.Voters(gs.slots.Ring(), p), func(x ring.Replica) bool { return x.Node == gs.Node })
+	voters := svc.Voters(gs.slots.Ring(), p)
+	voter := slices.ContainsFunc(voters, func(x ring.Replica) bool { return x.Node == gs.Node })
 	if !UsesLog(gs.Env, svc) || m.Index == 0 && !voter {
 		return
 	}
@@ -123,7 +124,9 @@ func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Parti
 		return // the caller's work on this slot fails for the same reason, and is retried
 	}
 	g.continueFrom(m)
-	if m.Index > 0 {
+	status, _ := g.status()
+	stuck := status.Lost && slices.ContainsFunc(voters, g.isAbsent) // a lost log takes entries only after all have answered
+	if m.Index > 0 && !stuck {
 		_ = gs.CatchUp(ctx, svc, p) // a failure only leaves more differences for the caller to repair
 	}
 }

@@ -127,6 +127,7 @@ func (bf *backfill) fillEmptied(f *fill) error {
 			return err
 		}
 		if len(running) < len(voters) {
+			f.forgetMerges() // the others may go on without this slot
 			bf.Slots.Update(id, func(s *slot.State) { s.Stalled = true })
 			return errLacksService
 		}

@@ -96,6 +96,9 @@ func (f *fill) mergeAll(ctx context.Context, replicas []ring.Replica) (missing e
 	return cmp.Or(missing, f.v.Store.Sync()) // trees count records that are not durable yet
 }
 
+// forgetMerges has the next attempt compare with all replicas again.
+func (f *fill) forgetMerges() { f.merged = map[ring.NodeID]bool{f.Node: true} }
+
 func notReadable(err error) bool { return env.AsError(err).Code == wire.NotReadable }
 
 // copyAny copies the first complete replica that it can, if there is one, and returns the position of its log.

@@ -22,7 +22,7 @@ import (
 type State struct {
 	Lost     string // why its data is not here
 	Emptied  bool   // the node has restarted with memory storage, and the slot is not filled yet
-	Stalled  bool   // with Emptied: the fill has all that it can get while a replica lacks the service
+	Stalled  bool   // with Emptied: it has got the records of all replicas but those that lacked the service
 	Forced   bool   // it came here without data when a node was forced out, and is not filled yet
 	Unproven bool   // it has lost records, and too few other replicas are known to have them; see losses in package repair
 	Flawed   bool   // with a Stage: only some records of its file are damaged, and the others can be read
