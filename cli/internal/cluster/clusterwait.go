@@ -65,7 +65,7 @@ func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.D
 // replicasLine names the members that a change of services' replicas waits for.
 func replicasLine(ctx context.Context, api *base.APIClient) string {
 	var services []admin.ServiceView
-	_ = api.Get(ctx, "/v1/services", nil, &services) // the line is only shorter
+	_ = api.Get(ctx, "/v1/services", nil, &services) // without an answer, the line names no member
 	line := "no partition moves"
 	for _, s := range services {
 		if len(s.Waiting) > 0 {

@@ -125,7 +125,7 @@ func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Parti
 	}
 	g.continueFrom(m)
 	status, _ := g.status()
-	stuck := status.Lost && slices.ContainsFunc(voters, g.isAbsent) // a lost log takes entries only after all have answered
+	stuck := status.Lost && slices.ContainsFunc(voters, g.isAbsent) // a lost log takes entries only once all voters answer
 	if m.Index > 0 && !stuck {
 		_ = gs.CatchUp(ctx, svc, p) // a failure only leaves more differences for the caller to repair
 	}

@@ -112,8 +112,8 @@ func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
 // fillEmptied fills a slot after a restart with memory storage, and lets it serve. A slot that the ring has taken
 // from this node is not filled. If the ring gives it back, it gets its records like any new slot.
 //
-// While a replica's node lacks the service, the slot takes the records of the others, but does not serve. A rollout goes on from
-// there, so such a slot can come to hold the only copy. Emptied slots therefore merge each other's records too.
+// While a replica's node lacks the service, the slot takes the records of the others, but does not serve. Its node is ready
+// then, and a rollout restarts the others. So the slot may hold the only copy, and emptied slots merge each other's records too.
 func (bf *backfill) fillEmptied(f *fill) error {
 	id := f.svc.Slot(f.p)
 	r := bf.Slots.Ring()
@@ -127,7 +127,7 @@ func (bf *backfill) fillEmptied(f *fill) error {
 			return err
 		}
 		if len(running) < len(voters) {
-			f.forgetMerges() // the others may go on without this slot
+			f.forgetMerges() // the other replicas may commit writes that this slot misses
 			bf.Slots.Update(id, func(s *slot.State) { s.Stalled = true })
 			return errLacksService
 		}

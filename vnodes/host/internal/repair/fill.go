@@ -50,7 +50,7 @@ type incomplete int
 
 const (
 	awaitIncomplete incomplete = iota // fail, to be tried again
-	tryIncomplete                     // take what it has, unless it refuses that
+	tryIncomplete                     // take what it has, or skip it if it cannot be read
 	mergeIncomplete                   // take what it has
 )
 
