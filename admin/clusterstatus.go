@@ -27,7 +27,7 @@ type StatusView struct {
 	Hints      []HintsView   `json:"hints"`
 	Live       LiveView      `json:"live"`
 	Slots      []SlotsView   `json:"slots"`              // slots that serve no reads although their node is up
-	Checks     []NodeCheck   `json:"checks"`             // failing readiness checks
+	Checks     []NodeCheck   `json:"checks"`             // the nodes' failing checks
 	Silent     []string      `json:"silent"`             // members that are up but did not report
 	Staged     []string      `json:"staged"`             // staged, uncommitted changes
 	Node       string        `json:"node,omitempty"`     // the node that answers
@@ -117,7 +117,7 @@ type SlotsView struct {
 	Added      bool   `json:"added,omitempty"` // a transfer is adding them: no read counts on them yet
 }
 
-// NodeCheck is a check of one node's readiness.
+// NodeCheck is a check of one node.
 type NodeCheck struct {
 	Node string `json:"node"`
 	Check

@@ -188,7 +188,7 @@ type JoinRequest struct {
 	Discard bool   `json:"discard"` // join even if this node holds data, and lose it
 }
 
-// Check is one thing that readiness depends on.
+// Check is one thing that a node's readiness or the cluster's health depends on.
 type Check struct {
 	Name   string `json:"name"`
 	OK     bool   `json:"ok"`

@@ -68,6 +68,9 @@ func (m *Manager) Groups() (all []GroupStatus, counts GroupCounts) {
 	return m.groups.Statuses()
 }
 
+// FullDisks lists the other nodes because of whose full disks this one refuses writes.
+func (m *Manager) FullDisks() []ring.NodeID { return m.groups.FullDisks() }
+
 // Stats reports on the disk that holds the vnodes' files; false for memory storage.
 func (m *Manager) Stats() (storage.DiskStats, bool) {
 	if m.env.Disk == nil {

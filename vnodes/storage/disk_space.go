@@ -146,8 +146,8 @@ func (d *Disk) checkSpace() {
 	before := d.Space()
 	d.space.seen.Store(d.memtableBytes.Load())
 	now := d.tightestSpace(before.Level)
+	d.log.SetSpace(now.Free-now.Reserve, now.Known, now.Level > Roomy) // before anybody can see that there is room
 	d.space.now.Store(&now)
-	d.log.SetSpace(now.Free-now.Reserve, now.Known, now.Level > Roomy)
 	if now.Level == before.Level {
 		return
 	}

@@ -134,6 +134,23 @@ func storageChecks(vnodes *host.Manager) []admin.Check {
 	return []admin.Check{disk, log, stores}
 }
 
+// roomCheck fails while this node, as a leader, refuses writes because its followers have reported full disks. That lasts until
+// a heartbeat tells it otherwise, which is later than the followers' check "disk" passes. Only the status has this check.
+func (c *Cluster) roomCheck() admin.Check {
+	var names []string
+	for _, id := range c.Vnodes.FullDisks() {
+		names = append(names, c.Name(id))
+	}
+	if len(names) == 0 {
+		return admin.Check{Name: "room", OK: true}
+	}
+	slices.Sort(names)
+	full := strings.Join(names, ", ")
+	detail := "this node refuses writes to some partitions, because their replicas on " + full + " have reported a full disk: " +
+		"make room there, and writes resume by themselves"
+	return admin.Check{Name: "room", Detail: detail}
+}
+
 // spaceDetail says how much room there is, and what is refused.
 func spaceDetail(s *storage.Space) string {
 	if !s.Known {

@@ -84,7 +84,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 		s.warn("foreign_cluster", warning)
 	}
 	_, checks := v.Ready()
-	for _, check := range checks {
+	for _, check := range append(checks, c.roomCheck()) {
 		if !check.OK {
 			s.Checks = append(s.Checks, check)
 		}

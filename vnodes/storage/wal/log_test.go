@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -162,6 +164,34 @@ func TestSegmentsFitFreeSpace(t *testing.T) {
 			t.Errorf("with %d left a segment has %d, want %d", left, l.nextLength(), want)
 		}
 	}
+}
+
+// fillableFS creates no files while it is full.
+type fillableFS struct {
+	vfs.OS
+	full atomic.Bool
+}
+
+func (f *fillableFS) Create(path string, size int64) (vfs.File, error) {
+	if f.full.Load() {
+		return nil, syscall.ENOSPC
+	}
+	return f.OS.Create(path, size)
+}
+
+func TestLogGrowsAsSoonAsTheDiskHasRoomAgain(t *testing.T) {
+	const large = 16 << 10 // needs a new segment
+	disk, opts := new(fillableFS), testOptions()
+	opts.FS = disk
+	l, _, _ := openLog(t, t.TempDir(), opts)
+	disk.full.Store(true)
+	l.SetSpace(0, true, true)
+	if err := l.AwaitSegment(large); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("on a full disk: %v, want ENOSPC", err)
+	}
+	disk.full.Store(false)
+	l.SetSpace(1<<30, true, false)
+	must(t, l.AwaitSegment(large))
 }
 
 // FuzzLogScan reads segments of any content: never a panic.

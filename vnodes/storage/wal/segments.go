@@ -95,6 +95,9 @@ const segmentShare = 8
 // SetSpace tells the log how much disk space it may use. While short, it keeps no spare segments.
 func (l *Log) SetSpace(left int64, known, short bool) {
 	l.mu.Lock()
+	if l.lowSpace && !short {
+		l.prepareErr = nil // the disk has room again, so the next write must not fail with this error
+	}
 	l.lowSpace = short
 	l.spaceLeft = -1
 	if known {

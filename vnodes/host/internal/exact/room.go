@@ -49,20 +49,27 @@ func (g *group) lacksRoom(need int, within time.Duration) (why string) {
 	if len(g.noRoom) == 0 {
 		return ""
 	}
-	full, c := 0, g.core.Config()
-	for i, m := range c.Members[:c.Voters()] {
-		if x, ok := g.noRoom[i]; ok && g.uptime() < x.at+within && m.Node != g.Node && g.Config.Up(m.Node) {
-			full = full + 1
-			why = x.text
-		}
-	}
-	if full == 0 {
+	full, why := g.fullDisks(within)
+	if len(full) == 0 {
 		return ""
 	}
-	if up, _ := g.reachable(); up-full >= need {
+	if up, _ := g.reachable(); up-len(full) >= need {
 		return ""
 	}
 	return "; at another replica, " + why
+}
+
+// fullDisks lists the other voters that are up and whose last refusal is younger than within. It also returns the text of one
+// of those refusals. mu is held.
+func (g *group) fullDisks(within time.Duration) (full []ring.NodeID, why string) {
+	c := g.core.Config()
+	for i, m := range c.Members[:c.Voters()] {
+		if x, ok := g.noRoom[i]; ok && g.uptime() < x.at+within && m.Node != g.Node && g.Config.Up(m.Node) {
+			full = append(full, m.Node)
+			why = x.text
+		}
+	}
+	return full, why
 }
 
 // majorityLacksRoom returns why full disks keep a majority from storing an entry; "" if they do not. mu is held.

@@ -61,6 +61,20 @@ func (gs *Groups) Unelected() (all []ring.Partition) {
 	return slices.Compact(all)
 }
 
+// FullDisks lists the nodes because of whose full disks a leader on this node refuses writes.
+func (gs *Groups) FullDisks() (all []ring.NodeID) {
+	for _, g := range gs.all() {
+		g.mu.Lock()
+		if g.core.Leads() && g.majorityLacksRoom() != "" {
+			full, _ := g.fullDisks(refusalLasts)
+			all = append(all, full...)
+		}
+		g.mu.Unlock()
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 // StatusOf returns the status of v's replica; nil if v is no member of a consensus group.
 func StatusOf(v *slot.Vnode) *GroupStatus {
 	if g := groupOf(v); g != nil {
