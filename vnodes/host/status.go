@@ -68,7 +68,7 @@ func (m *Manager) Groups() (all []GroupStatus, counts GroupCounts) {
 	return m.groups.Statuses()
 }
 
-// FullDisks lists the other nodes because of whose full disks this one refuses writes.
+// FullDisks lists the other nodes whose full disks make this one refuse writes.
 func (m *Manager) FullDisks() []ring.NodeID { return m.groups.FullDisks() }
 
 // Stats reports on the disk that holds the vnodes' files; false for memory storage.

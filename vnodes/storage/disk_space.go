@@ -146,7 +146,7 @@ func (d *Disk) checkSpace() {
 	before := d.Space()
 	d.space.seen.Store(d.memtableBytes.Load())
 	now := d.tightestSpace(before.Level)
-	d.log.SetSpace(now.Free-now.Reserve, now.Known, now.Level > Roomy) // before anybody can see that there is room
+	d.log.SetSpace(now.Free-now.Reserve, now.Known, now.Level > Roomy) // first: the log must know of new room before the status does
 	d.space.now.Store(&now)
 	if now.Level == before.Level {
 		return

@@ -134,8 +134,8 @@ func storageChecks(vnodes *host.Manager) []admin.Check {
 	return []admin.Check{disk, log, stores}
 }
 
-// roomCheck fails while this node, as a leader, refuses writes because its followers have reported full disks. That lasts until
-// a heartbeat tells it otherwise, which is later than the followers' check "disk" passes. Only the status has this check.
+// roomCheck fails while this node, as a leader, refuses writes because its followers have reported full disks. It can still fail
+// after their check "disk" has passed, until they answer the next heartbeat. The status shows it, and /readyz does not.
 func (c *Cluster) roomCheck() admin.Check {
 	var names []string
 	for _, id := range c.Vnodes.FullDisks() {

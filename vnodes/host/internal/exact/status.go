@@ -61,7 +61,7 @@ func (gs *Groups) Unelected() (all []ring.Partition) {
 	return slices.Compact(all)
 }
 
-// FullDisks lists the nodes because of whose full disks a leader on this node refuses writes.
+// FullDisks lists the nodes whose full disks make a leader on this node refuse writes.
 func (gs *Groups) FullDisks() (all []ring.NodeID) {
 	for _, g := range gs.all() {
 		g.mu.Lock()
